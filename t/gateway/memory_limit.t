@@ -28,7 +28,7 @@ sub stays_within_limit
 		local $ENV{KVD_TEST_MEMORY} = LIMIT_MB * MB;
 		my $gateway = Kvd::Gateway->new('gw', $node)
 			->under('sh', '-c', 'mkdir "$0" && cd "$0" && rmdir "$0" && exec "$@"', test_dir() . '/gone')
-			->start->wait_ready;
+			->start('-cclient_timeout=1h')->wait_ready;
 		$case->(map { $gateway->redis } 1 .. CLIENTS);
 		my %kb = slurp('/proc/' . $gateway->pid . '/status') =~ /^(VmHWM|RssFile):\s*(\d+)/mg;
 		my $peak_mb = ($kb{VmHWM} - $kb{RssFile}) >> 10;
@@ -105,6 +105,28 @@ stays_within_limit 'large answers for clients that do not read' => sub {
 	send_to_all(Kvd::Redis::encoded(qw(GET large)) x 4, @deaf[ 0 .. 99 ]);
 	poll_until(sub { $closed->() >= $before + 20 }, 120, 'the gateway to close them');
 	is($reader->call(qw(STRLEN large)), length $text, 'another client is served');
+};
+
+stays_within_limit 'the unread answers of another user' => sub {
+	my ($slow, @deaf) = @_;
+	$node->kvctl(qw(user add slow --admin));
+	is($slow->call(AUTH => slow => $node->kvctl(qw(user passwd slow))->{out} =~ s/\s//gr), 'OK', 'a user logs in');
+	my $closed = sub { scalar(() = slurp(test_dir() . '/gw.log') =~ /that reads no answer/g) };
+	my $before = $closed->();
+	send_to_all(Kvd::Redis::encoded(qw(GET large)) x 3, $slow);
+	IO::Select->new($slow->socket)->can_read(120);
+	send_to_all(Kvd::Redis::encoded(qw(GET large)) x 4, @deaf[ 0 .. 99 ]);
+	poll_until(sub { $closed->() >= $before + 10 }, 120, 'the gateway to close connections');
+	close $_->socket for @deaf;
+	is(count_answers(join('', ('$' . length($text) . "\r\n$text\r\n") x 3), $slow), 1, 'do not close its slow reader');
+};
+
+subtest 'TERM with a client that never reads' => sub {
+	my $gateway = Kvd::Gateway->new('gw', $node)->start('-cclient_timeout=1h')->wait_ready;
+	my $deaf = $gateway->redis;
+	send_to_all(Kvd::Redis::encoded(qw(GET large)) x 8, $deaf);
+	IO::Select->new($deaf->socket)->can_read(120);
+	is(eval { $gateway->stop('TERM') }, 0, 'does not wait for client_timeout');
 };
 
 stays_within_limit 'large requests behind blocking commands' => sub {

@@ -8,10 +8,12 @@
  */
 #include "connection.h"
 
+#include <stdio.h>
 #include <stdlib.h>
 
 #include "backend/activity.h"
 #include "backend/counters.h"
+#include "backend/links.h"
 #include "backend/login.h"
 #include "backend/own_port.h"
 #include "backend/park.h"
@@ -24,6 +26,7 @@
 #include "common/config.h"
 #include "common/elog.h"
 #include "common/integer.h"
+#include "common/key_table.h"
 #include "first_bytes.h"
 #include "ipc/childsig.h"
 #include "port/net.h"
@@ -44,8 +47,15 @@
 volatile sig_atomic_t loop_continues;
 uint64_t loop_removed_ns;
 bool loop_dismisses;
+uint64_t loop_stop_stall_ns;
 static ListNode senders = { &senders, &senders };
 static ListNode connections = { &connections, &connections };
+
+/* The last result of find_largest_holder(), and its loop_now_ns. */
+static struct {
+	char name[USER_NAME_MAX + 1];
+	uint64_t found_ns;
+} largest_holder;
 
 static Connection *
 connection_of(const Client *c)
@@ -239,6 +249,51 @@ connection_charge(Connection *n)
 
 	buffer_budget_charge(&n->charge, (BufferCharge){ .bytes = n->unsent.bytes.len,
 													 .is_stuck = c->pool.congested && n->full_ns != 0 });
+}
+
+typedef struct UserBytes {
+	/* The user's name. It must come first, as the key of common/key_table.h. */
+	Slice name;
+	size_t bytes;
+	bool is_stuck;
+} UserBytes;
+
+static void
+find_largest_holder(char name[USER_NAME_MAX + 1])
+{
+	KeyTable users = { .entry_size = sizeof(UserBytes) };
+	const UserBytes *largest = NULL;
+
+	for (ListNode *at = connections.next; at != &connections; at = at->next) {
+		const Connection *n = OWNER_OF(at, Connection, all);
+		const Client *c = n->member.client;
+		UserBytes *user = key_table_entry(&users, slice_str(c->identity.user));
+
+		if (user == NULL)
+			continue;
+		user->bytes += n->charge.bytes + n->later.bytes + links_untaken_bytes(c) + c->pool.inbox_bytes;
+		user->is_stuck |= n->charge.is_stuck;
+	}
+	for (size_t i = 0; i < users.n; i++) {
+		const UserBytes *user = key_table_at(&users, i);
+
+		if (user->is_stuck && (largest == NULL || user->bytes > largest->bytes))
+			largest = user;
+	}
+	if (largest != NULL)
+		(void) snprintf(name, USER_NAME_MAX + 1, "%.*s", (int) largest->name.len,
+						(const char *) largest->name.data);
+	key_table_free(&users);
+}
+
+/* Many connections ask in the same iteration, so they share one count. */
+bool
+connection_user_holds_most(const Connection *n)
+{
+	if (largest_holder.found_ns != loop_now_ns)
+		find_largest_holder(largest_holder.name);
+	largest_holder.found_ns = loop_now_ns;
+	return strcmp(largest_holder.name, n->member.client->identity.user) == 0;
 }
 
 void

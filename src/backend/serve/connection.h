@@ -76,6 +76,8 @@ extern volatile sig_atomic_t loop_continues;
 extern uint64_t loop_removed_ns;
 /* The time of a fast stop is over, so the writes that are still under way are answered as unknown. */
 extern bool loop_dismisses;
+/* During a stop, a client that reads nothing for this long is closed. The value 0 leaves that to client_timeout. */
+extern uint64_t loop_stop_stall_ns;
 
 /* ---- pool_loop.c */
 
@@ -99,6 +101,11 @@ void connection_send_soon(Client *c);
 void connections_send(void);
 /* Counts the answers that wait for the connection in the process's budget. */
 void connection_charge(Connection *n);
+/*
+ * Returns true if no other user whose answers are stuck (BufferCharge.is_stuck) has more unsent answers than the user
+ * of this connection.
+ */
+bool connection_user_holds_most(const Connection *n);
 /* Sends each client its last answers, as far as its socket takes them. Call this just before the process exits. */
 void connections_abandon(void);
 

@@ -31,7 +31,7 @@
  * poll() reports room for sending only when there is much. A slow client makes little, so sends are tried this often.
  */
 #define SEND_AGAIN_MS 250
-/* While memory is exhausted, a client is closed if it reads nothing, or stays behind, for this long. */
+/* While memory is exhausted, the largest holder's clients are closed if they stall, or stay behind, for this long. */
 #define SHORT_STALL_NS (1000 * MS_NS)
 #define SHORT_BEHIND_NS (5000 * MS_NS)
 
@@ -91,11 +91,14 @@ check_reader(Connection *n)
 	(void) activity_wait(WAITS_FOR_CLIENT);
 	links_record_reading(n->member.client, n->active_ns);
 	if (n->charge.is_stuck && buffer_budget_is_exhausted() &&
-		(stalled_ns > SHORT_STALL_NS || n->tried_ns > n->full_ns + SHORT_BEHIND_NS)) {
+		(stalled_ns > SHORT_STALL_NS || n->tried_ns > n->full_ns + SHORT_BEHIND_NS) &&
+		connection_user_holds_most(n)) {
 		(void) status_fail(ST_CLOSED,
 						   "unsent answers fill this gateway's memory: read them sooner, or raise its limit");
 		return client_close_for_memory();
 	}
+	if (child_retire && loop_stop_stall_ns != 0 && stalled_ns > loop_stop_stall_ns)
+		return status_fail(ST_CLOSED, "the gateway stops, and the client does not read its answers");
 	return client_check_reader(n->member.client, n->memory, stalled_ns, loop_now_ns - n->full_ns,
 							   n->full_bytes);
 }

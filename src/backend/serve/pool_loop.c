@@ -346,6 +346,8 @@ gateway_serve(const int *listeners, int n)
 	KV_TRY(start_pool_backend(
 		0, (int) min_u64(POOL_OTHER_FDS, (uint64_t) proc_most_fds() / GATEWAY_OTHER_FDS_PART)));
 	loop.lacks_postmaster = true;
+	/* A supervisor stops a node in the fast way, but a gateway by TERM, and its program has stopped before. */
+	loop_stop_stall_ns = STOP_NS;
 	buffer_budget_start();
 	KV_TRY(gateway_listen(listeners, n));
 	while (!has_stopped())

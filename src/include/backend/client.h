@@ -367,6 +367,8 @@ typedef struct PooledState {
 	uint64_t slice_ends_ns;
 	/* The exchange that brings the client a long answer in pieces, or NULL. */
 	struct Exchange *arriving;
+	/* The memory of the messages that wait for it outside of its output. */
+	size_t inbox_bytes;
 	/* Many of its answers wait to be sent, so no further request runs. */
 	bool congested;
 	/* The client may still be sending when its connection is closed, so its input is read and dropped for a moment. */
@@ -379,6 +381,8 @@ typedef struct PooledState {
 typedef struct LinkedState {
 	/* The client stands in for a client of a gateway. Any peer can act as a gateway, so it gets no node's trust. */
 	bool of_gateway;
+	/* The stand-in holds the rows of a gateway's report (backend/reported.h), so it has to outlast its frame. */
+	bool holds_report;
 	/* The reason why the rest of the input did not run, or OK. The sender then routes those requests again. */
 	Status refused;
 	/* With WRONG_SHARD, this is the shard to which the refused request belongs, or 0 if that is not known. */

@@ -34,6 +34,7 @@ remote_empty_inbox(Remote *m)
 {
 	inbox_free(&m->inbox);
 	work_keep_queued(&m->memory, 0);
+	m->client->client.pool.inbox_bytes = 0;
 }
 
 /*
@@ -43,10 +44,11 @@ remote_empty_inbox(Remote *m)
 static void
 count_inbox(Remote *m)
 {
-	const Client *c = &m->client->client;
+	Client *c = &m->client->client;
 
 	if (!c->pooled || !c->pool.congested)
 		return;
+	c->pool.inbox_bytes = m->inbox.memory;
 	work_keep_queued(&m->memory, m->inbox.memory);
 	if (work_check_queued(m->memory) == ST_OK)
 		return;
@@ -137,6 +139,7 @@ deliver_inbox(Remote *m, bool is_paced, EventVisit visit, void *arg)
 		remote_empty_inbox(m);
 		return st;
 	}
+	m->client->client.pool.inbox_bytes = m->inbox.memory;
 	if (m->memory != NULL)
 		work_keep_queued(&m->memory, m->inbox.memory);
 	resp_feed_hurry(m->client);
