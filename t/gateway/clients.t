@@ -68,12 +68,56 @@ subtest 'closing' => sub {
 	for my $who (sort keys %close) {
 		my $victim = named($there, app => 'victim');
 		my $victim_id = $victim->call(qw(CLIENT ID));
-		poll_until(sub { $close{$who}->($victim_id) }, 60, "$who to find the connection");
+		poll_until(sub { $close{$who}->($victim_id) || !eval { $victim->call('PING') } }, 60, "$who to find the connection");
 		ok(is_closed($victim), "$who closes a connection");
 	}
 	like(($stranger->ask([ qw(CLIENT KILL ID), $id ]))[0], qr/\A-NOPERM/, 'another user does not');
 	like((named($here, other => 'x')->ask([qw(CLIENT KILL USER app)]))[0], qr/\A-NOPERM/, '... at any gateway');
 	sees($dashboard, 'dashboard worker', 'closed connections leave the list');
+};
+
+sub listed_connection
+{
+	my ($gateway, $name) = @_;
+	my $redis = named($gateway, app => $name);
+	poll_until(sub { names_at($boss) =~ /\b$name\b/ }, 60, 'the connection to be listed');
+	return ($redis, $redis->call(qw(CLIENT ID)));
+}
+
+subtest 'closing while the leader changes' => sub {
+	my ($victim, $victim_id) = listed_connection($there, 'victim');
+	kill STOP => $there->pid;
+	isnt($boss->call(qw(CLIENT KILL ID), $victim_id), 1, 'nothing succeeds before the gateway has closed it');
+	kill CONT => $there->pid;
+
+	my ($second, $second_id) = listed_connection($there, 'second');
+	kill STOP => $there->pid;
+	$boss->send_bytes(Kvd::Redis::encoded(qw(CLIENT KILL ID), $second_id));
+	$cluster->administer(qw(cluster transfer), ($cluster->followers)[0]->name);
+	kill CONT => $there->pid;
+	my $answer = $boss->answer;
+	note $answer;
+	ok($answer ne ":1\r\n" || is_closed($second), 'a success is not lost');
+	close $_->socket for $victim, $second;
+	$cluster->wait_leader;
+};
+
+subtest 'connections without a valid login' => sub {
+	my $patient = Kvd::Gateway->new('patient', $cluster)->start('-clogin_timeout=10min')->wait_ready;
+	$cluster->add_user(qw(former former:=rw));
+	my ($former, $guest) = (named($patient, former => 'former'), named($patient, undef, 'guest'));
+	my @silent = map { $patient->redis(undef) } 1 .. 40;
+	$cluster->administer(qw(user passwd former));
+	sees($dashboard, 'dashboard worker', 'are hidden from other users');
+	my $without_user = sub { $boss->call(qw(CLIENT LIST)) =~ /^id=(\d+) \S+ name=(\S*) .* user=default /mg };
+	ok(eval { poll_until(sub { (() = $without_user->()) == 2 * 42 }, 60, 'all') }, 'are listed at another gateway');
+	my %id_of = reverse $without_user->();
+	for ([ former => $former ], [ guest => $guest ]) {
+		my ($name, $redis) = @$_;
+		poll_until(sub { $boss->call(qw(CLIENT KILL ID), $id_of{$name}); !eval { $redis->call('PING') } }, 60, $name);
+	}
+	sees($boss, 'boss dashboard stranger worker', '... and can be closed');
+	$patient->stop;
 };
 
 subtest 'CLIENT UNBLOCK' => sub {

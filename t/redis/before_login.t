@@ -26,7 +26,7 @@ $early->ask(['MULTI'], [qw(SET early 1)]);
 is(ctl(qw(auth required))->{code}, 0, 'all have to log in');
 
 my $allowed = qr/\A(?:auth|hello|quit|reset|ping|role|client\|set(?:info|name)|cluster\|(?:nodes|shards|slots)
-	|sentinel\|.*|p?(?:un)?subscribe|kvd\|(?:auth|login|passed|shard))\z/x;
+	|sentinel\|.*|p?(?:un)?subscribe|kvd\|(?:anonymous|auth|login|passed|shard))\z/x;
 my @served;
 for my $command (@commands) {
 	my ($name, $arity) = @$command;

@@ -10,12 +10,19 @@
 #include <stdio.h>
 #include <stdlib.h>
 
+#include "backend/users.h"
 #include "common/config.h"
 #include "common/hash.h"
 #include "common/integer.h"
+#include "ipc/nodestate.h"
 #include "port/clock.h"
+#include "replication/replstate.h"
 
 #define HOLD_MS 10000
+/* A gateway finds a new leader, and reports to it, within this time. */
+#define FIRST_REPORTS_MS 2500
+/* In Row.killed, this bit says that the gateway has closed the connection. */
+#define IS_CLOSED (UINT64_C(1) << 63)
 #define TIME_BITS 40
 #define TIME_MASK ((UINT64_C(1) << TIME_BITS) - 1)
 /* The room for an encoded connection. The texts beside its name are cut to fit. */
@@ -36,6 +43,8 @@ typedef struct Row {
 } Row;
 
 typedef struct Table {
+	/* The newest term in which this node was seen to lead, and in TIME_MASK since when. Any backend swaps it. */
+	_Atomic uint64_t leads;
 	/* Pool backends write these three. */
 	_Atomic uint64_t gateway_heard_ms, tokens;
 	_Atomic uint32_t high_water;
@@ -49,6 +58,8 @@ typedef struct HeldRow {
 	Slice id;
 	Row *row;
 	uint64_t hold, round;
+	/* True once an answer has told the gateway to close the connection. */
+	bool is_told;
 } HeldRow;
 
 static Table *table;
@@ -218,10 +229,11 @@ static void
 take_free_row(Reporter *r, HeldRow *h, uint32_t user_hash, uint64_t now_ms)
 {
 	uint64_t hold = (atomic_fetch_add(&table->tokens, 1) << TIME_BITS) | (now_ms + HOLD_MS);
+	uint32_t most = users_ask_login(identity()) ? table->capacity / 8 : table->capacity - table->capacity / 4;
 
 	if (r->searched == 0)
 		r->of_user = count_rows_of(user_hash, now_ms);
-	r->searched = r->of_user < table->capacity - table->capacity / 4 ? r->searched : table->capacity;
+	r->searched = r->of_user < most ? r->searched : table->capacity;
 	while (h->row == NULL && r->searched < table->capacity) {
 		Row *row = &table->row[r->searched++];
 		uint64_t before = atomic_load(&row->hold);
@@ -276,14 +288,14 @@ write_row(Row *row, ListedConnection c, uint32_t user_hash)
 }
 
 Status
-reported_put(Reporter *r, const ListedConnection *c, bool *is_killed)
+reported_put(Reporter *r, const ListedConnection *c)
 {
 	const uint64_t *id = &c->view.is.id;
 	uint64_t now_ms = clock_mono_ms();
-	uint32_t user_hash = (uint32_t) hash64(identity()->user, strlen(identity()->user), 0);
+	uint32_t user_hash =
+		(uint32_t) hash64(identity()->user, strlen(identity()->user), users_ask_login(identity()));
 	HeldRow *h;
 
-	*is_killed = false;
 	r->rows.entry_size = sizeof *h;
 	h = key_table_entry(&r->rows, slice_of(id, sizeof *id));
 	if (h == NULL)
@@ -297,30 +309,56 @@ reported_put(Reporter *r, const ListedConnection *c, bool *is_killed)
 		return ST_OK;
 	}
 	h->round = r->round;
-	*is_killed = atomic_load(&h->row->killed) == *id;
 	return write_row(h->row, *c, user_hash);
 }
 
-void
-reported_end_round(Reporter *r)
+/* Empties the row. It stays held for the rest of its time, so that all who wait for the close can see that. */
+static void
+confirm_close(HeldRow *h, uint64_t id)
+{
+	if (!swap_hold(h, h->row, h->hold, (h->hold & ~TIME_MASK) | (clock_mono_ms() + HOLD_MS)))
+		return;
+	atomic_store(&h->row->user_hash, 0);
+	atomic_store(&h->row->killed, id | IS_CLOSED);
+}
+
+/* A marked connection that is missing may only have changed its login, so the gateway is told of it, too. */
+Status
+reported_end_round(Reporter *r, Buf *killed)
 {
 	for (size_t i = r->rows.n; i-- > 0;) {
 		HeldRow *h = key_table_at(&r->rows, i);
+		bool is_named = h->round == r->round, is_marked;
+		uint8_t bytes[8];
+		uint64_t id;
 
-		if (h->round == r->round)
-			continue;
-		(void) swap_hold(h, h->row, h->hold, 0);
-		key_table_remove(&r->rows, h);
+		memcpy(&id, h->id.data, sizeof id);
+		is_marked = atomic_load(&h->row->killed) == id;
+		if (is_marked && (is_named || !h->is_told)) {
+			put_u64(bytes, id);
+			KV_TRY(buf_append(killed, bytes, sizeof bytes));
+			h->is_told = true;
+		} else if (!is_named) {
+			if (is_marked)
+				confirm_close(h, id);
+			else
+				(void) swap_hold(h, h->row, h->hold, 0);
+			key_table_remove(&r->rows, h);
+		}
 	}
 	r->round++;
 	r->searched = 0;
+	return ST_OK;
 }
 
 void
 reported_leave(Reporter *r)
 {
-	r->round++;
-	reported_end_round(r);
+	for (size_t i = 0; i < r->rows.n; i++) {
+		HeldRow *h = key_table_at(&r->rows, i);
+
+		(void) swap_hold(h, h->row, h->hold, 0);
+	}
 	key_table_free(&r->rows);
 }
 
@@ -339,7 +377,7 @@ read_row(const Row *row, uint64_t now_ms, ListedConnection *out)
 		atomic_thread_fence(memory_order_acquire);
 		if (before % 2 != 0 || atomic_load(&row->changes) != before)
 			continue;
-		if (!reported_decode(&in, out))
+		if ((atomic_load(&row->killed) & IS_CLOSED) != 0 || !reported_decode(&in, out))
 			return false;
 		out->view.is.credential = credential;
 		return true;
@@ -356,7 +394,14 @@ by_id_and_user(const void *a, const void *b)
 	return x->id != y->id ? (x->id > y->id) - (x->id < y->id) : strcmp(x->user, y->user);
 }
 
-/* After a broken link, the rows of the old stand-in stay for a moment beside those of the new one. */
+/* Returns true if `earlier` is the same connection, as it was reported before its login or on another link. */
+static bool
+is_replaced_by(const ListedConnection *earlier, const ListedConnection *c)
+{
+	return earlier->view.is.id == c->view.is.id &&
+		   (earlier->view.is.user[0] == '\0' || by_id_and_user(earlier, c) == 0);
+}
+
 Status
 reported_list(ListedConnections *out)
 {
@@ -370,31 +415,75 @@ reported_list(ListedConnections *out)
 	if (ARRAY_COUNT(*out) == first)
 		return ST_OK;
 	qsort(out->items + first, ARRAY_COUNT(*out) - first, sizeof c, by_id_and_user);
-	for (size_t i = first; i < ARRAY_COUNT(*out); i++)
-		if (n == first || by_id_and_user(&out->items[n - 1], &out->items[i]) != 0)
-			out->items[n++] = out->items[i];
+	for (size_t i = first; i < ARRAY_COUNT(*out); i++) {
+		n -= n > first && is_replaced_by(&out->items[n - 1], &out->items[i]);
+		out->items[n++] = out->items[i];
+	}
 	out->buf.len = n * sizeof c;
 	return ST_OK;
 }
 
 /* A gateway may claim the id of another user's connection, so the user has to match, too. */
-void
-reported_kill(const ListedConnections *victims)
+Status
+reported_kill(const ListedConnections *victims, KillMarks *marks)
 {
 	uint32_t end = ARRAY_COUNT(*victims) > 0 ? atomic_load(&table->high_water) : 0;
 	uint64_t now_ms = clock_mono_ms();
 	ListedConnection c;
 
-	for (Row *row = table->row; row < table->row + end; row++)
-		if (read_row(row, now_ms, &c) &&
-			bsearch(&c, victims->items, ARRAY_COUNT(*victims), sizeof c, by_id_and_user) != NULL)
-			atomic_store(&row->killed, c.view.is.id);
+	for (Row *row = table->row; row < table->row + end; row++) {
+		uint64_t before = atomic_load(&row->killed);
+
+		if (!read_row(row, now_ms, &c) ||
+			bsearch(&c, victims->items, ARRAY_COUNT(*victims), sizeof c, by_id_and_user) == NULL)
+			continue;
+		(void) atomic_compare_exchange_strong(&row->killed, &before, c.view.is.id);
+		KV_TRY(buf_append(&marks->buf, &(KillMark){ c.view.is.id, (uint32_t) (row - table->row) },
+						  sizeof(KillMark)));
+	}
+	return ST_OK;
+}
+
+KillProgress
+reported_kill_progress(const KillMarks *marks)
+{
+	KillProgress progress = KILL_DONE;
+
+	for (size_t i = 0; i < ARRAY_COUNT(*marks); i++) {
+		const Row *row = &table->row[marks->items[i].row];
+		uint64_t killed = atomic_load(&row->killed), id = marks->items[i].id;
+
+		if (killed == id && is_held(atomic_load(&row->hold), clock_mono_ms()))
+			return KILL_WAITS;
+		if (killed != (id | IS_CLOSED))
+			progress = KILL_LOST;
+	}
+	return progress;
+}
+
+/* Returns since when this node leads, as far as this table has noticed. REQUIRES that it does. */
+static uint64_t
+note_leading(void)
+{
+	uint64_t term = atomic_load(&nodestate()->term) << TIME_BITS, before = atomic_load(&table->leads);
+
+	if (before == 0 || (before & ~TIME_MASK) != term)
+		(void) atomic_compare_exchange_strong(&table->leads, &before, term | clock_mono_ms());
+	return atomic_load(&table->leads) & TIME_MASK;
+}
+
+bool
+reported_is_incomplete(void)
+{
+	return reported_may_exist() && clock_mono_ms() < note_leading() + FIRST_REPORTS_MS;
 }
 
 void
 reported_hear_gateway(void)
 {
 	atomic_store(&table->gateway_heard_ms, clock_mono_ms());
+	if (replstate_may_lead())
+		(void) note_leading();
 }
 
 bool

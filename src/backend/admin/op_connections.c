@@ -124,6 +124,10 @@ op_end_connections(Client *c, const char *command, ConnectionMatch matches, cons
 		else
 			activity_end(&v);
 	}
+	if (more->is_unconfirmed)
+		return status_fail(
+			ST_TIMEOUT,
+			"a gateway has not confirmed the close, so the connection may still be open: try again");
 	/* The refusal does not reveal whether a connection of another user matches. */
 	return of_all || *ended > 0 ? ST_OK : permissions_command(ACCESS_ADMIN, command);
 }
@@ -159,7 +163,7 @@ op_reported_connections(BehindGateways *out, Buf *listed)
 }
 
 Status
-op_end_reported(ConnectionMatch matches, const void *arg, BehindGateways *out)
+op_end_reported(ConnectionMatch matches, const void *arg, BehindGateways *out, KillMarks *marks)
 {
 	ListedConnections found = { 0 };
 	Status st = find_reported(ACCESS_ADMIN, matches, arg, &out->reaches_all, &found);
@@ -168,7 +172,7 @@ op_end_reported(ConnectionMatch matches, const void *arg, BehindGateways *out)
 		out->ended = ARRAY_COUNT(found);
 		for (size_t i = 0; i < out->ended; i++)
 			audit("client kill", slice_str(found.items[i].view.is.address), ST_OK);
-		reported_kill(&found);
+		st = reported_kill(&found, marks);
 	}
 	buf_free(&found.buf);
 	return st;

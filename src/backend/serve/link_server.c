@@ -253,8 +253,11 @@ finish_frame(Visitor *v, Status st)
 	}
 	set_busy(v, false);
 	client_shrink(c, KEEP_BYTES);
-	v->has_ended = st != ST_OK || c->closing || v->share.is_unauthenticated ||
-				   (gateway_share_is_scarce(&v->share) && !c->subscribed);
+	v->has_ended = st != ST_OK || c->closing ||
+				   (!c->link.holds_report &&
+					(v->share.is_unauthenticated || (gateway_share_is_scarce(&v->share) && !c->subscribed)));
+	if (v->share.is_unauthenticated) /* Its next frame has to be admitted again. */
+		v->sender_len = 0;
 	if (v->has_ended && (v->link->gateway == NULL || v->backlog == NULL))
 		dismiss_stand_in(v);
 }

@@ -15,6 +15,8 @@
 typedef struct BehindGateways {
 	/* The client may see or close all connections. A gateway has no other way to know that. */
 	bool reaches_all;
+	/* A gateway has not confirmed that it has closed its connections. */
+	bool is_unconfirmed;
 	/* The number of connections that were closed. */
 	uint64_t ended;
 	/* Those that the client may see, in the format of reported_encode(). */
@@ -42,7 +44,8 @@ KV_CHECK Status op_end_connections(Client *c, const char *command, ConnectionMat
 								   const BehindGateways *more, uint64_t *ended);
 /* At the leader, these two make BehindGateways. The first appends its list to `listed`. */
 KV_CHECK Status op_reported_connections(BehindGateways *out, Buf *listed);
-KV_CHECK Status op_end_reported(ConnectionMatch matches, const void *arg, BehindGateways *out);
+KV_CHECK Status op_end_reported(ConnectionMatch matches, const void *arg, BehindGateways *out,
+								KillMarks *marks);
 
 /*
  * Returns true if the connection belongs to the user of identity(), as users_is_mine() decides. A connection that has

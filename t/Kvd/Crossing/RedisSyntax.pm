@@ -53,7 +53,7 @@ my @VALUES = (
 	[ qr/\A(?:start|end|increment|decrement|min-match-len)\z/, \&small ],
 	[ 'offset', sub { pick(0, 1, 7, 30, 200) } ],
 	[ qr/\Akvd\|changes (?:skip|behind|question)\z/, \&small ],
-	[ 'kvd|programs argument', sub {0} ],
+	[ qr/\Akvd\|(?:programs|anonymous) argument\z/, sub {0} ],
 	[ 'bit', sub { pick(0, 1) } ],
 	[ qr/\Abitfield(?:_ro)? type\z/, sub { pick(qw(u8 i5 u1 i64)) } ],
 	[ 'scan type', sub { pick(qw(string list)) } ],

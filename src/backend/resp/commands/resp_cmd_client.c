@@ -352,14 +352,15 @@ take_filters(const Slice *word, size_t n, Victims *out)
 }
 
 Status
-resp_client_kill_reported(const Slice *filters, size_t n, uint64_t asker, BehindGateways *out)
+resp_client_kill_reported(const Slice *filters, size_t n, uint64_t asker, BehindGateways *out,
+						  KillMarks *marks)
 {
 	Victims victims;
 
 	if (!take_filters(filters, n, &victims))
 		return status_fail(ST_BAD_REQUEST, "syntax error");
 	victims.asker = asker;
-	return op_end_reported(is_victim, &victims, out);
+	return op_end_reported(is_victim, &victims, out, marks);
 }
 
 /* Refuses a malformed CLIENT KILL. It names none of the user's own connections, so the permission is checked first. */
@@ -375,15 +376,16 @@ static Status
 cmd_client_kill(RespClient *k, const RespRequest *r)
 {
 	Victims victims;
-	BehindGateways more;
+	BehindGateways more = { 0 };
 	ConnectionView own;
 	uint64_t ended = 0;
-	Status st;
+	Status st = ST_OK;
 
 	if (!take_filters(r->arg + 2, (size_t) r->n - 2, &victims))
 		return refuse_kill(k, r);
 	resp_roster_enter(k);
-	st = resp_programs_kill(k, r->arg + 2, (size_t) r->n - 2, &more);
+	if (victims.id == 0 || (uint64_t) victims.id >= REPORTED_ID_MIN)
+		st = resp_programs_kill(k, r->arg + 2, (size_t) r->n - 2, &more);
 	if (st == ST_OK)
 		st = op_end_connections(&k->client, r->command->name, is_victim, &victims, &more, &ended);
 	if (st != ST_OK)

@@ -10,16 +10,16 @@
 
 /*
  * These two ask the leader for the connections behind gateways, or have it close those that match the filters of
- * CLIENT KILL. Without a leader, and inside a transaction, *out stays empty. They may return an interruption.
+ * CLIENT KILL, which waits for their gateways. Without a leader, and inside a transaction, *out stays empty. They may return an interruption.
  * out->listed is valid until the client's next request.
  */
 KV_CHECK Status resp_programs_list(RespClient *k, BehindGateways *out);
 KV_CHECK Status resp_programs_kill(RespClient *k, const Slice *filters, size_t n, BehindGateways *out);
-/* Closes the reported connections that match, but not those of the gateway whose client has the id `asker`. */
-KV_CHECK Status resp_client_kill_reported(const Slice *filters, size_t n, uint64_t asker,
-										  BehindGateways *out);
+/* Marks the reported connections that match, but not those of the gateway whose client has the id `asker`. */
+KV_CHECK Status resp_client_kill_reported(const Slice *filters, size_t n, uint64_t asker, BehindGateways *out,
+										  KillMarks *marks);
 
-/* At the leader, drops the connections that this stand-in has reported. */
+/* At the leader, drops the connections that this stand-in has reported, and ends a wait for closes. */
 void resp_programs_end(RespClient *k);
 
 #endif
