@@ -82,7 +82,7 @@ config_disk_fit(Config *c, DiskNamed named, int64_t volume)
 		  power_of_two_within(scaled(ORDINARY_SEGMENT, volume, MB)));
 	lower(&c->wal_keep, named.wal_keep, scaled(ORDINARY_KEEP, volume, 0));
 	lower(&c->wal_keep_max, named.wal_keep_max, scaled(ORDINARY_KEEP_MAX, volume, MB));
-	if (c->small_defaults) /* Other servers keep their history for as long as there is space (storage/space.c). */
+	if (c->small_defaults) /* Other servers keep their history for as long as there is space (storage/space.h). */
 		lower(&c->history_max_size, named.history_max_size, scaled(ORDINARY_HISTORY, volume, MB));
 	lower(&c->table_size, named.table_size, scaled(ORDINARY_TABLE, volume, FLUSH_LEAST));
 	lower(&c->disk_reserve, named.disk_reserve, scaled(ORDINARY_RESERVE, volume, RESERVE_LEAST));

@@ -16,7 +16,7 @@
 #include "postmaster_internal.h"
 #include "replication/replstate.h"
 #include "replication/snapshot.h"
-#include "storage/copies.h"
+#include "storage/space.h"
 #include "storage/hold.h"
 #include "storage/kvstore.h"
 #include "storage/metadata.h"
@@ -73,7 +73,7 @@ step(uint64_t *nap_us)
 
 	last_hour_step();
 	sweep(); /* first: behind a step that failed it would replace the words that say why */
-	copies_record_links(snapshot_links());
+	space_claim_links(snapshot_links());
 	st = kvstore_compactor_step(&did);
 	if (st == ST_OK) {
 		kvstore_save_deadlines();

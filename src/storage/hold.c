@@ -118,7 +118,7 @@ read_all(Snapshot *s, Known *k)
 Status
 hold_look(void)
 {
-	Known k = { .from = UINT64_MAX };
+	Known k = { .from = CLAIM_NO_LOG };
 	uint64_t shown_ms = atomic_load(&kvs->backup_ms);
 	Snapshot s;
 	Status st;
@@ -127,7 +127,7 @@ hold_look(void)
 	st = read_all(&s, &k);
 	kvstore_end_read();
 	KV_TRY(st);
-	atomic_store(&kvs->archives, k.from);
+	space_claim_log(CLAIM_ARCHIVE, k.from);
 	/* Replace the value only if it is unchanged, because hold_written() may know more. */
 	atomic_compare_exchange_strong(&kvs->backup_ms, &shown_ms, k.backup_ms);
 	atomic_store(&kvs->archived_ms, k.archived_ms);

@@ -20,14 +20,6 @@
 #define ROUNDS 3
 #define ROUND_MS 50
 
-static uint64_t
-spare_bytes(void)
-{
-	uint64_t left = atomic_load(&kvs->space_free), needed = atomic_load(&kvs->space_needed);
-
-	return left > needed ? left - needed : 0;
-}
-
 static void
 wake_holders(const Version *v)
 {
@@ -56,7 +48,8 @@ idle_readers_wake(const Version *v)
 	static int rounds_left;
 	uint64_t removed = lsm_removed_bytes();
 
-	if (removed - removed_before > spare_bytes() / HELD_PART) {
+	if (removed != removed_before &&
+		(int64_t) (removed - removed_before) > space_planned_room(ROOM_WRITES) / HELD_PART) {
 		removed_before = removed;
 		rounds_left = ROUNDS;
 		next_round_ms = 0;

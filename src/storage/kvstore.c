@@ -98,8 +98,7 @@ kvstore_shmem_init(void *mem, const Control *control)
 	kvs->hold = (_Atomic Lsn *) &kvs->want[kvs->nslots];
 	kvs->hashing = (_Atomic uint64_t *) &kvs->hold[kvs->nslots];
 	kvs->reading = (_Atomic Lsn *) &kvs->hashing[kvs->nslots];
-	atomic_store(&kvs->keep_log, UINT64_MAX);
-	atomic_store(&kvs->absent_most, UINT64_MAX);
+	space_shmem_init();
 	for (int i = 0; i < kvs->nmem; i++) {
 		kvs->mem[i].memory = p;
 		p += round_line((size_t) config.memtable_size);

@@ -1,5 +1,5 @@
 /*
- * metadata.c - refuses writes before metadata_size is used up, as space.c does for the disk (storage/metadata.h).
+ * metadata.c - refuses writes before metadata_size is used up, as space/ does for the disk (storage/metadata.h).
  *
  * The list of table files lives in shared memory of a fixed size, the setting metadata_size. If that were full, no new
  * table could be written, not even one with the deletions that would free it.

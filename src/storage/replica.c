@@ -44,12 +44,6 @@ kvstore_config(Buf *body, Lsn *start, Lsn *end)
 
 /* ---- log kept for others */
 
-void
-kvstore_keep_log(Lsn from)
-{
-	atomic_store(&kvs->keep_log, from);
-}
-
 bool
 kvstore_hold_log(Lsn from)
 {

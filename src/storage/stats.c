@@ -23,6 +23,33 @@ typedef struct Out {
 #define EMIT(o, name, value) KV_TRY((o)->emit((o)->arg, name, (uint64_t) (value)))
 
 static Status
+emit_space(const Out *o)
+{
+	SpacePlan plan = space_published();
+
+	EMIT(o, "space.data", atomic_load(&kvs->space.data));
+	EMIT(o, "space.free", plan.free);
+	EMIT(o, "space.full", plan.level == SPACE_FULL);
+	EMIT(o, "space.full_since_ms", atomic_load(&kvs->space.full_since_ms));
+	EMIT(o, "space.giving_way", plan.giving_way);
+	for (ClaimKind kind = 0; kind < CLAIM_KINDS; kind++) {
+		char name[32];
+
+		(void) snprintf(name, sizeof name, "space.keeps.%s", space_claim_name(kind));
+		EMIT(o, name, plan.keeps[kind]);
+	}
+	EMIT(o, "space.level", plan.level);
+	EMIT(o, "space.needed", plan.needed);
+	EMIT(o, "space.next", plan.next);
+	EMIT(o, "space.reclaimed_bytes", atomic_load(&kvs->reclaimed_bytes));
+	EMIT(o, "space.reclaims", atomic_load(&kvs->reclaims));
+	EMIT(o, "space.refused", atomic_load(&kvs->refused));
+	EMIT(o, "space.set_aside", plan.set_aside);
+	EMIT(o, "space.tight", plan.level >= SPACE_TIGHT);
+	return ST_OK;
+}
+
+static Status
 emit_cache(const Out *o)
 {
 	CacheStats c;
@@ -194,17 +221,10 @@ emit_memtables(const Out *o)
 	EMIT(o, "backup.archive_seen_ms", atomic_load(&kvs->archive_seen_ms));
 	EMIT(o, "backup.archived_ms", atomic_load(&kvs->archived_ms));
 	EMIT(o, "backup.last_ms", atomic_load(&kvs->backup_ms));
-	EMIT(o, "backup.log_from", atomic_load(&kvs->archives) == UINT64_MAX ? 0 : atomic_load(&kvs->archives));
-	EMIT(o, "space.free", atomic_load(&kvs->space_free));
-	EMIT(o, "space.full", atomic_load(&kvs->no_space));
-	EMIT(o, "space.full_since_ms", atomic_load(&kvs->full_since_ms));
-	EMIT(o, "space.needed", atomic_load(&kvs->space_needed));
-	EMIT(o, "space.reclaimed_bytes", atomic_load(&kvs->reclaimed_bytes));
-	EMIT(o, "space.reclaims", atomic_load(&kvs->reclaims));
-	EMIT(o, "space.refused", atomic_load(&kvs->refused));
-	EMIT(o, "space.tight", atomic_load(&kvs->space_tight));
+	EMIT(o, "backup.log_from", space_claimed_log(CLAIM_ARCHIVE) == CLAIM_NO_LOG ? 0 : space_claimed_log(CLAIM_ARCHIVE));
+	KV_TRY(emit_space(o));
 	EMIT(o, "write.conditions_failed", atomic_load(&kvs->condition_failures));
-	EMIT(o, "write.no_space", atomic_load(&kvs->no_space) || kvstore_metadata_is_full());
+	EMIT(o, "write.no_space", space_level() == SPACE_FULL || kvstore_metadata_is_full());
 	EMIT(o, "write.operations", atomic_load(&kvs->applied_ops));
 	EMIT(o, "write.rate_limit", throttle_now());
 	EMIT(o, "write.records", atomic_load(&kvs->applied_records));

@@ -7,10 +7,9 @@
  * what was admitted is paid for. Each writer moves it on by what its bytes cost and sleeps until then, but not for long
  * if little of that is its own; no lock is held.
  *
- * A third rate applies on a disk that is nearly full, while the worker or kvd-redis-server frees space there (space.c).
- * A fourth makes the free space last until another member has copied the tables (copies.c).
+ * A third rate applies on a disk that is nearly full (storage/space.h).
  *
- * Written by: the WAL writer (those two), the compaction worker (level 0, both measured rates), holders of
+ * Written by: the compaction worker (level 0, both measured rates), holders of
  * SUPERVERSION (free memtables), holders of APPLY (room in the active one), writers (schedule, figures).
  */
 #include "common/integer.h"
@@ -19,7 +18,6 @@
 #include "ipc/stopwatch.h"
 #include "kvstore_internal.h"
 #include "port/clock.h"
-#include "storage/space_rate.h"
 
 /* Before anything was measured: what a slow disk does. */
 #define RATE_DEFAULT 16e6
@@ -42,7 +40,7 @@
  * writes little does not wait for who writes much.
  */
 #define OWN_PART 2
-/* For a member's copy, the rate has to hold for many writers together, so each may pause this many times longer. */
+/* For a copy or a backup, the rate has to hold for many writers together, so each may pause this many times longer. */
 #define CROWD 32
 /* Meanwhile, records up to this size may use 1/SMALL_PART of the rate without a pause, and save that up for so long. */
 #define SMALL_BYTES 512
@@ -81,26 +79,6 @@ throttle_rate(const ThrottleState *s)
 			rate = by_room;
 	}
 	return rate > 0 && rate < RATE_MIN ? RATE_MIN : rate;
-}
-
-/*
- * At first, writers may use up what is left in a second. The rate falls with the square of that, so a tenth is still
- * left after ten seconds, which gives a slow disk the time to finish a batch of value files.
- */
-uint64_t
-throttle_space_rate(uint64_t spare, uint64_t tight)
-{
-	double rate = (double) spare * (double) spare / (double) (tight + 1);
-
-	return (uint64_t) (rate > SPACE_RATE_MIN ? rate : SPACE_RATE_MIN);
-}
-
-void
-throttle_for_space(bool is_tight, uint64_t left, uint64_t needed, uint64_t tight)
-{
-	uint64_t rate = is_tight ? throttle_space_rate(left > needed ? left - needed : 0, tight) : 0;
-
-	atomic_store_explicit(&kvs->throttle.space_rate, rate, memory_order_relaxed);
 }
 
 static double
@@ -166,20 +144,6 @@ state_now(ThrottleState *s)
 	return true;
 }
 
-uint64_t
-space_rate_now(void)
-{
-	uint64_t rate = atomic_load_explicit(&kvs->throttle.space_rate, memory_order_relaxed);
-	uint64_t unchecked = space_unchecked_rate();
-
-	if (unchecked != 0)
-		return unchecked;
-	if (rate == 0 || atomic_load_explicit(&kvs->throttle.awaits_flush, memory_order_relaxed) != 0 ||
-		atomic_load_explicit(&kvs->throttle.releases_log, memory_order_relaxed) != 0)
-		return rate;
-	return atomic_load_explicit(&kvs->throttle.frees_space, memory_order_relaxed) != 0 ? rate : 0;
-}
-
 /* A rate of 0 is no limit. */
 static double
 lower_rate(double a, double b)
@@ -187,19 +151,12 @@ lower_rate(double a, double b)
 	return a != 0 && (b == 0 || a < b) ? a : b;
 }
 
-static double
-rate_for_space(void)
-{
-	return lower_rate((double) space_rate_now(),
-	                  (double) atomic_load_explicit(&kvs->throttle.copy_rate, memory_order_relaxed));
-}
-
 double
 throttle_now(void)
 {
 	ThrottleState s;
 
-	return lower_rate(state_now(&s) ? throttle_rate(&s) : 0, rate_for_space());
+	return lower_rate(state_now(&s) ? throttle_rate(&s) : 0, (double) space_write_rate());
 }
 
 void
@@ -264,7 +221,7 @@ throttle_write_later(uint64_t bytes)
 	double rate = throttle_now();
 
 	if (rate != 0)
-		return charge(&kvs->throttle.paid_ns, &own_ns, bytes, rate, atomic_load(&kvs->throttle.copy_rate) != 0);
+		return charge(&kvs->throttle.paid_ns, &own_ns, bytes, rate, space_slows_for_transfer());
 	own_ns = 0;
 	return 0;
 }
@@ -289,8 +246,7 @@ throttle_lets_pass(uint64_t bytes, uint64_t waited_ms)
 	uint64_t own_ns = 0;
 	double rate;
 
-	if (atomic_load_explicit(&kvs->throttle.copy_rate, memory_order_relaxed) == 0 ||
-		(rate = throttle_now()) == 0)
+	if (!space_slows_for_transfer() || (rate = throttle_now()) == 0)
 		return false;
 	if (waited_ms < COPY_WAIT_MS &&
 		(bytes > SMALL_BYTES || !pay_for_small(clock_mono_ns(), (uint64_t) cost_ns(bytes, rate / SMALL_PART))))

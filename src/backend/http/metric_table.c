@@ -288,6 +288,13 @@ const Metric metric_table[] = {
 	/* These metrics are about disk space. */
 	GAUGE("space.free", 0, "kvd_disk_free_bytes", NULL, "Free bytes on the file system of the data directory."),
 	GAUGE("space.needed", 0, "kvd_disk_needed_bytes", NULL, "Free bytes that writes need."),
+	GAUGE("space.data", 0, "kvd_disk_data_bytes", NULL, "Bytes of tables and value files."),
+	GAUGE("space.level", 0, "kvd_disk_level", NULL, "0 if disk space is ample, 1 if short, 2 if tight, 3 if full."),
+	GAUGE("space.keeps.*", 0, "kvd_disk_kept_bytes", "claim", "Bytes that each claim keeps. Those of the log overlap."),
+	GAUGE("space.set_aside", 0, "kvd_disk_set_aside_bytes", NULL,
+		"Free bytes that writers may use only as a copy or a backup advances."),
+	NO_METRIC("space.giving_way", "one bit for each claim, for kvctl disk"),
+	NO_METRIC("space.next", "the number of a claim, for kvctl disk"),
 	NO_METRIC("space.full", "see kvd_writes_refused"),
 	GAUGE("space.tight", 0, "kvd_disk_tight", NULL, "1 while the node gives up history to free disk space."),
 	GAUGE("space.full_since_ms", 3, "kvd_writes_refused_since_seconds", NULL,

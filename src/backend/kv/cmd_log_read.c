@@ -13,7 +13,7 @@
 #include "replication/replstate.h"
 #include "replication/snapshot.h"
 #include "storage/shard.h"
-#include "storage/copies.h"
+#include "storage/space.h"
 #include "storage/wal_defer.h"
 
 /* The size of the request: the sender, the start position, the term before it, the most bytes to send, and flags. */
@@ -137,7 +137,7 @@ read_log(Client *c, const LogRequest *l, size_t head_at)
 		end = l->from;
 	uint8_t *head;
 
-	if (!(l->node ? copies_hold_log : kvstore_lend_log)(l->held))
+	if (!(l->node ? space_hold_log_for_copy : kvstore_lend_log)(l->held))
 		return status_fail(ST_NOT_FOUND, "the log begins at %llu here",
 						   (unsigned long long) wal_files_floor());
 	if (l->from > commit)

@@ -50,8 +50,7 @@ refuse_line(char *line, const char *why)
 	return line;
 }
 
-/* Bytes of the line under way that were read too far. */
-static unsigned char ahead[32];
+/* So many bytes of the line under way were read too far. */
 static size_t ahead_len;
 /* The line under way continues a quote. */
 static bool is_in_quote;
@@ -202,6 +201,7 @@ input_word(const char *question, char *out, size_t size)
 }
 
 #ifdef WITH_LIBEDIT
+static unsigned char ahead[32]; /* the bytes that ahead_len counts */
 #include <histedit.h>
 
 #define HISTORY_LINES 2000

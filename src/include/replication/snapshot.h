@@ -12,7 +12,7 @@
 #define REPLICATION_SNAPSHOT_H
 
 #include "common/bytes.h"
-#include "storage/copies.h"
+#include "storage/space.h"
 #include "storage/transfer.h"
 
 #define FETCH_SNAPSHOTS "snapshots"

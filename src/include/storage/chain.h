@@ -100,10 +100,6 @@ Lsn chain_visible_end(Lsn commit);
 
 /* ---- chain_space.c, which explains the unit of room. A room of 0 is not known. */
 
-uint64_t chain_own_room(void);
-/* Returns how many bytes of chain_own_room() only deletions may use. That depends on this node's disk_reserve. */
-uint64_t chain_own_reserve(void);
-
 typedef struct ChainRoom {
 	uint64_t for_deletions;
 	/* The room without the reserve that only deletions may use. */

@@ -69,8 +69,6 @@ void kvstore_commit_moved(void);
  * position, the worker has to look at wal_durable() once more before it sleeps.
  */
 void kvstore_quiet_syncs(Lsn until);
-/* Keep the log from here on for followers; UINT64_MAX: nobody needs any. Bounded by the setting wal_keep_max. */
-void kvstore_keep_log(Lsn from);
 /*
  * Any process: keep it from here on while this process serves it (its slot's own hold), until kvstore_release_log().
  * False: it is gone, or about to go, which a hold does not stop; it is set all the same. Not bounded by wal_keep_max:

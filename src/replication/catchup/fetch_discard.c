@@ -22,24 +22,12 @@
 #include "port/fs.h"
 #include "replication/votefile.h"
 #include "storage/kvstore.h"
+#include "storage/space.h"
 
 #define DISCARD "kvd.discard"
 #define DISCARDED "kvd.discarded"
 #define NO_SPACE_PAUSE_MS 5000
 #define LOOK_US 100000
-
-/*
- * A node that has discarded its data is of no use. So the fetched tables may take half of the disk reserve, although
- * the node then refuses to lead.
- */
-FetchFit
-fetch_fit_of(FetchSpace s)
-{
-	if (s.left >= s.missing + (s.has_discarded ? s.reserve / 2 : s.reserve))
-		return FETCH_FITS;
-	return !s.has_discarded && s.left + s.own >= s.missing + s.reserve / 2 ? FETCH_FITS_INSTEAD
-																		   : FETCH_FITS_NOT;
-}
 
 /* ---- consensus worker */
 
@@ -87,7 +75,7 @@ check_members_file(void)
 }
 
 static Status
-restart_to_discard(const FetchSpace *s)
+restart_to_discard(uint64_t missing, uint64_t left)
 {
 	int fd;
 
@@ -99,7 +87,7 @@ restart_to_discard(const FetchSpace *s)
 	elog(LOG_LEVEL_WARNING,
 		 "%" PRIu64 " MB of tables do not fit beside this node's own data: %" PRIu64
 		 " MB are free. The other voters have all of that data, so this node restarts to discard it",
-		 s->missing >> 20, s->left >> 20);
+		 missing >> 20, left >> 20);
 	stop_point("discard");
 	child_exit(EXIT_INSTALL);
 }
@@ -118,32 +106,47 @@ remedy_for(FetchFit fit)
 		   "least two other nodes";
 }
 
+/*
+ * Decides whether the leader's tables fit beside this node's data, only instead of it, or not at all. A node that has
+ * discarded its data is of no use. So the tables may take a part of the reserve then, although it refuses to lead.
+ */
+static Status
+find_fit(const int64_t *rooms, int64_t missing, uint64_t linked, FetchFit *fit)
+{
+	bool has_discarded = fetch_has_discarded();
+	uint64_t own;
+
+	*fit = missing <= rooms[has_discarded ? ROOM_NEEDED_FILES : ROOM_FILES] ? FETCH_FITS : FETCH_FITS_NOT;
+	if (*fit == FETCH_FITS || has_discarded)
+		return ST_OK;
+	KV_TRY(transfer_own_bytes(&own));
+	if (missing <= rooms[ROOM_NEEDED_FILES] + (int64_t) (own - min_u64(own, linked)))
+		*fit = FETCH_FITS_INSTEAD;
+	return ST_OK;
+}
+
 Status
 fetch_check_space(const FetchJob *job, FetchClient *c, uint64_t missing, uint64_t linked)
 {
-	FetchSpace s = { .missing = missing,
-					 .reserve = (uint64_t) config.disk_reserve,
-					 .has_discarded = fetch_has_discarded() };
-	uint64_t until_ms = clock_mono_ms() + NO_SPACE_PAUSE_MS;
+	uint64_t until_ms = clock_mono_ms() + NO_SPACE_PAUSE_MS, left;
+	int64_t rooms[ROOM_KINDS];
 	FetchFit fit;
 
-	KV_TRY(fs_free_space(".", &s.left));
-	if (fetch_fit_of(s) != FETCH_FITS) {
-		KV_TRY(transfer_own_bytes(&s.own));
-		s.own -= min_u64(s.own, linked);
-	}
-	fetch_sh->fit = fit = fetch_fit_of(s);
+	KV_TRY(space_measure_rooms(rooms));
+	KV_TRY(find_fit(rooms, (int64_t) missing, linked, &fit));
+	fetch_sh->fit = fit;
+	left = (uint64_t) (rooms[ROOM_FILES] + config.disk_reserve);
 	if (fit == FETCH_FITS)
 		return ST_OK;
 	fetch_client_close(c);
 	while (clock_mono_ms() < until_ms && fetch_stands(job)) {
 		if (fit == FETCH_FITS_INSTEAD && fetch_sh->discard_allowed)
-			return restart_to_discard(&s);
+			return restart_to_discard(missing, left);
 		fetch_nap(job, LOOK_US);
 	}
-	return status_fail(ST_NO_SPACE,
-					   "%" PRIu64 " MB of tables do not fit: %" PRIu64 " MB free, %" PRIu64 " MB needed. %s",
-					   missing >> 20, s.left >> 20, (missing + s.reserve) >> 20, remedy_for(fit));
+	return status_fail(
+		ST_NO_SPACE, "%" PRIu64 " MB of tables do not fit: %" PRIu64 " MB free, %" PRIu64 " MB needed. %s",
+		missing >> 20, left >> 20, (missing + (uint64_t) config.disk_reserve) >> 20, remedy_for(fit));
 }
 
 /* ---- replay process */

@@ -20,7 +20,7 @@
 #include "ipc/procslot.h"
 #include "port/clock.h"
 #include "port/fs.h"
-#include "storage/copies.h"
+#include "storage/space.h"
 #include "storage/kvstore.h"
 
 #define JOINERS_FILE "kvd.joiners"
@@ -50,19 +50,19 @@ keep_log(void)
 		if (from != 0 && (least == 0 || from < least))
 			least = from;
 	}
-	copies_keep_log(least);
+	space_claim_log(CLAIM_JOINER, least != 0 ? least : CLAIM_NO_LOG);
 }
 
-/* Tells the storage how the copies advance, by which it sets the writers' pace. `log` is what the member has gained. */
+/* Tells the storage how the copies advance, by which it sets the writers' pace. */
 static void
-note_progress(Joiner *j, uint64_t missing, uint64_t log)
+note_progress(Joiner *j, uint64_t missing)
 {
-	uint64_t more = log + j->missing - min_u64(missing, j->missing), all = 0;
+	uint64_t all = 0;
 
 	j->missing = missing;
 	for (int i = 0; i < MEMBERSHIP_NODES_MAX; i++)
 		all += atomic_load(&fetch_sh->joiners[i].tables) ? fetch_sh->joiners[i].missing : 0;
-	copies_note_progress(more, all);
+	space_claim_for_copy(all);
 }
 
 static void
@@ -80,10 +80,7 @@ keep(Joiner *j, Lsn from, bool tables)
 
 	if (before == from && had_tables == tables)
 		return;
-	/* Tables that were given up or exchanged for newer ones are no progress. */
-	if (tables || from == 0)
-		j->missing = 0;
-	note_progress(j, 0, !tables && from > before ? from - before : 0);
+	note_progress(j, tables ? j->missing : 0);
 	j->moved_ms = clock_mono_ms();
 	keep_log();
 	if (tables || had_tables || from == 0)
@@ -108,7 +105,7 @@ abandon(Joiner *j)
 	if (atomic_load(&j->from) == 0)
 		return;
 	atomic_store(&j->abandoned, atomic_load(&j->id));
-	copies_weaken_holds();
+	space_weaken_copy_holds();
 	keep(j, 0, false);
 }
 
@@ -127,14 +124,14 @@ hear_of_tables(uint64_t id, Lsn from, uint64_t done, uint64_t total)
 {
 	Joiner *j = find(id) != NULL ? find(id) : find(0);
 
-	if (j == NULL || from < wal_files_floor() || copies_are_refused() || kvstore_no_space())
+	if (j == NULL || from < wal_files_floor() || space_gives_way(CLAIM_JOINER) || kvstore_no_space())
 		return;
 	if (atomic_exchange(&j->id, id) == id && j->reported == from + done)
 		return;
 	j->reported = from + done;
 	j->moved_ms = clock_mono_ms();
 	keep(j, from, true);
-	note_progress(j, total - min_u64(done, total), 0);
+	note_progress(j, total - min_u64(done, total));
 }
 
 void
@@ -166,7 +163,7 @@ assert_after_tick(const Membership *members)
 void
 joiners_tick(const Membership *members)
 {
-	bool refused = copies_are_refused();
+	bool refused = space_gives_way(CLAIM_JOINER);
 
 	if (refused)
 		ask_for_sweep();

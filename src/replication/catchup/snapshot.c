@@ -25,7 +25,7 @@
 #include "ipc/procslot.h"
 #include "port/clock.h"
 #include "port/fs.h"
-#include "storage/copies.h"
+#include "storage/space.h"
 #include "storage/kvstore.h"
 #include "replication/fetch.h"
 #include "replication/joiners.h"
@@ -54,6 +54,9 @@ static uint64_t file_number;
 static Uint64Array listed;
 /* How many of those have been released. */
 static size_t nreleased;
+/* The size of a backup's snapshot, and how many of its bytes have been read. */
+static TransferSum whole;
+static uint64_t bytes_read;
 
 static void
 close_file(void)
@@ -96,7 +99,8 @@ snapshot_close(void)
 	dir[0] = '\0';
 	lasting = may_last = false;
 	buf_free(&listed.buf);
-	nreleased = 0;
+	nreleased = bytes_read = 0;
+	space_claim_for_backup(0);
 	kvstore_release_log();
 }
 
@@ -132,11 +136,10 @@ add_kept_space(void *arg, const char *name)
 static bool
 takes_needed_space(const char *path)
 {
-	uint64_t most = copies_most_kept();
 	KeptSpace kept = { .dir = path };
 
-	return most != UINT64_MAX && fs_list(path, add_kept_space, &kept) == ST_OK &&
-		   kept.bytes + copies_uncollected_bytes(released_below(path)) > most;
+	return space_gives_way(CLAIM_BACKUP) && fs_list(path, add_kept_space, &kept) == ST_OK &&
+		   space_is_freed_by(kept.bytes, released_below(path));
 }
 
 /* A sweep would find such a snapshot, too, but only after seconds in which writes are refused. */
@@ -162,7 +165,7 @@ give_way_to_writes(void)
 static Status
 check_space(void)
 {
-	if (reader == 0 || !copies_are_refused())
+	if (reader == 0 || !space_gives_way(CLAIM_JOINER))
 		return ST_OK;
 	return status_fail(ST_NO_SPACE,
 					   "its disk is too short of space to keep the log and tables for this copy");
@@ -197,7 +200,8 @@ snapshot_open(uint64_t member, TransferSum *out)
 		new_name(name);
 		KV_TRY(transfer_export(name, out));
 		snprintf(dir, sizeof dir, "%s", name);
-		if ((member != 0 ? copies_hold_log : kvstore_lend_log)(out->flushed))
+		whole = *out;
+		if ((member != 0 ? space_hold_log_for_copy : kvstore_lend_log)(out->flushed))
 			return ST_OK;
 		snapshot_close();
 	}
@@ -237,7 +241,7 @@ Status
 snapshot_resume(uint64_t member, Lsn flushed, TransferSum *out)
 {
 	KV_TRY(begin(member));
-	if (take_earlier(out) == ST_OK && out->flushed == flushed && copies_hold_log(flushed))
+	if (take_earlier(out) == ST_OK && out->flushed == flushed && space_hold_log_for_copy(flushed))
 		lasting = true;
 	else
 		KV_TRY(snapshot_open(member, out));
@@ -245,12 +249,21 @@ snapshot_resume(uint64_t member, Lsn flushed, TransferSum *out)
 	return ST_OK;
 }
 
+/* Tells the plan of the disk how far a backup is. It skips the files that it has, and only releases those. */
+static void
+note_backup_progress(uint64_t more_bytes)
+{
+	uint64_t released = whole.files > 0 ? whole.file_bytes / whole.files * nreleased : 0;
+
+	bytes_read += more_bytes;
+	space_claim_for_backup(whole.file_bytes - min_u64(whole.file_bytes, max_u64(bytes_read, released)));
+}
+
 static Status
 read_file(uint64_t number, uint64_t offset, size_t length, Buf *out)
 {
 	char path[FS_PATH_MAX];
 	size_t got;
-	Status st;
 
 	if (dir[0] == '\0')
 		return status_fail(ST_NOT_FOUND, "no snapshot is open on this connection");
@@ -262,10 +275,11 @@ read_file(uint64_t number, uint64_t offset, size_t length, Buf *out)
 		file_number = number;
 	}
 	KV_TRY(buf_reserve(out, length));
-	st = fs_pread(file, out->data + out->len, length, offset, &got);
-	if (st == ST_OK)
-		out->len += got;
-	return st;
+	KV_TRY(fs_pread(file, out->data + out->len, length, offset, &got));
+	out->len += got;
+	if (reader == 0 && number != TRANSFER_LIST)
+		note_backup_progress(got);
+	return ST_OK;
 }
 
 Status
@@ -342,6 +356,7 @@ snapshot_release_through(uint64_t number)
 		transfer_path(dir, listed.items[nreleased], path, sizeof path);
 		KV_TRY(fs_unlink(path));
 	}
+	note_backup_progress(0);
 	if (!transfer_is_value_file(number))
 		return ST_OK;
 	return publish_released(nreleased < ARRAY_COUNT(listed) ? listed.items[nreleased] : UINT64_MAX);
@@ -410,7 +425,7 @@ must_go(const Sweep *s, const char *name)
 {
 	char path[FS_PATH_MAX];
 
-	if (member_of(name) != 0 && (copies_are_refused() || member_of(name) == s->abandoned))
+	if (member_of(name) != 0 && (space_gives_way(CLAIM_JOINER) || member_of(name) == s->abandoned))
 		return true;
 	snprintf(path, sizeof path, FETCH_SNAPSHOTS "/%s", name);
 	return !s->at_start && takes_needed_space(path);

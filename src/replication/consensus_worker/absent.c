@@ -2,7 +2,7 @@
  * absent.c - tells the engine which log the other members need (rule C19). Consensus worker only.
  *
  * A member that is away, or that reads the log which it has missed, needs the log from where its own ends. Each node
- * keeps that log, because it may lead when the member returns. storage/absent_log.c bounds it by the size of the data
+ * keeps that log, because it may lead when the member returns. The plan of the disk bounds it by the size of the data
  * and by the free space. For the followers that it hears, a leader keeps up to wal_keep_max until its disk is full.
  */
 #include "absent.h"
@@ -10,7 +10,7 @@
 #include "common/config.h"
 #include "common/integer.h"
 #include "consensus_internal.h"
-#include "storage/absent_log.h"
+#include "storage/space.h"
 #include "storage/kvstore.h"
 
 /* A member counts as silent after this many election timeouts. A healthy one reports once in each. */
@@ -36,12 +36,12 @@ gather_facts(const RaftPeer *p, uint64_t us)
 
 	return (MemberFacts){ .id = p->id,
 						  .is_heard = is_heard(p, us),
-						  .is_in_step = standing->phase == JOIN_IN_STEP || standing->phase == JOIN_UNKNOWN,
+						  .phase = standing->phase,
 						  .reported = leads && p->seen != 0 ? p->seen : standing->needs,
 						  .leads = leads,
 						  .floor = wal_files_floor(),
 						  .written = wal_written(),
-						  .most = absent_log_most(),
+						  .most = space_absent_most(),
 						  .keep_max = (uint64_t) config.wal_keep_max };
 }
 
@@ -54,7 +54,8 @@ absent_needed_by(MemberEnd *end, MemberFacts f)
 	}
 	end->id = f.id;
 	end->was_heard = f.is_heard;
-	if (f.is_heard && (f.is_in_step || (f.reported != 0 && f.reported < f.floor)))
+	/* A member that has just returned is heard before its first report, and may need all that was kept. */
+	if (f.is_heard && (f.phase == JOIN_IN_STEP || (f.reported != 0 && f.reported < f.floor)))
 		return 0;
 	/* Under fast writes, an old report alone would make a member seem too far behind as soon as it is missed. */
 	if (f.written - min_u64(f.written, end->latest) <= f.most)
@@ -69,7 +70,7 @@ void
 absent_tick(uint64_t us)
 {
 	const Raft *r = &cons.raft;
-	Lsn absent = UINT64_MAX, followers = UINT64_MAX;
+	Lsn absent = CLAIM_NO_LOG, followers = CLAIM_NO_LOG;
 
 	for (int i = 0; i < r->npeers; i++) {
 		const RaftPeer *p = &r->peer[i];
@@ -80,6 +81,6 @@ absent_tick(uint64_t us)
 		if (r->role == RAFT_LEADER && is_heard(p, us))
 			followers = min_u64(followers, raft_needed_by(r, p));
 	}
-	absent_log_keep(absent != UINT64_MAX ? absent : 0);
-	kvstore_keep_log(followers);
+	space_claim_log(CLAIM_ABSENT, absent);
+	space_claim_log(CLAIM_FOLLOWER, followers);
 }

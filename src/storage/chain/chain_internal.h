@@ -73,8 +73,6 @@ typedef struct ChainShared {
 	_Atomic uint64_t reserved;
 	_Atomic Lsn reserved_for;
 
-	/* The result of chain_own_room(). The WAL writer writes it. */
-	_Atomic uint64_t own_room;
 	/*
 	 * The followers' disk room for deletions and for other writes. The consensus worker writes both in
 	 * chain_set_followers_room().
@@ -115,8 +113,6 @@ void chain_supervise(int dead_slot);
 
 /* Returns the position below which the log needs no more disk space for tables. */
 Lsn chain_written_out(void);
-/* Sets *left to the free bytes of the disk, including those that are reserved for a chain. */
-KV_CHECK Status chain_free_space(uint64_t *left);
 /*
  * Allocates the disk space that the chain still needs, so that no other program can take it (rule V9). A leader calls
  * this before the last record.
@@ -131,10 +127,11 @@ KV_CHECK Status chain_release_space_at_start(void);
  * it. The WAL writer calls this.
  */
 void chain_supervise_space(void);
-/* Updates chain_own_room() from the number of free bytes on the disk. The WAL writer calls this. */
-void chain_update_free_space(uint64_t left);
-/* Returns NO_SPACE if the disk cannot take the log up to `end`, its tables, and `extra` bytes. */
-KV_CHECK Status chain_check_own_space(Lsn end, uint64_t extra);
+/*
+ * Returns NO_SPACE if the disk cannot take the log up to `end`, its tables, and `extra` bytes. With spares_reserve, the
+ * room that only deletions may use does not count.
+ */
+KV_CHECK Status chain_check_own_space(Lsn end, uint64_t extra, bool spares_reserve);
 KV_CHECK Status chain_check_followers_space(Lsn end, uint64_t extra, bool only_deletes);
 
 #endif

@@ -14,7 +14,6 @@
  * still needs, before it inserts the last record, and a follower does so at the first one. The file is removed when
  * that space is needed (rule V9).
  */
-#include "common/config.h"
 #include "common/elog.h"
 #include "common/integer.h"
 #include "ipc/lwlock.h"
@@ -34,44 +33,6 @@ Lsn
 chain_written_out(void)
 {
 	return max_u64(atomic_load(&kvs->flushed), kvs->chain.stage != CHAIN_NONE ? kvs->chain.spilled : 0);
-}
-
-static uint64_t
-room_with(uint64_t left)
-{
-	return left + atomic_load(&kvs->absent_kept) + wal_written() + chain_written_out();
-}
-
-/*
- * The file of reserved space may come or go during the call. It must not be missed, or the disk would briefly seem
- * full.
- */
-Status
-chain_free_space(uint64_t *left)
-{
-	uint64_t before = kvs->chain.reserved;
-
-	KV_TRY(fs_free_space(".", left));
-	*left += max_u64(before, kvs->chain.reserved);
-	return ST_OK;
-}
-
-void
-chain_update_free_space(uint64_t left)
-{
-	kvs->chain.own_room = room_with(left);
-}
-
-uint64_t
-chain_own_room(void)
-{
-	return kvs->chain.own_room;
-}
-
-uint64_t
-chain_own_reserve(void)
-{
-	return (uint64_t) config.disk_reserve / 2;
 }
 
 void
@@ -98,12 +59,14 @@ check_room(uint64_t room, Lsn end, uint64_t extra, const char *where)
 }
 
 Status
-chain_check_own_space(Lsn end, uint64_t extra)
+chain_check_own_space(Lsn end, uint64_t extra, bool spares_reserve)
 {
-	uint64_t left;
+	int64_t rooms[ROOM_KINDS];
 
-	KV_TRY(chain_free_space(&left));
-	return check_room(room_with(left), end, extra, "the data directory's file system");
+	KV_TRY(space_measure_rooms(rooms));
+	return check_room((uint64_t) rooms[ROOM_LARGE_WRITE], end,
+					  extra + (spares_reserve ? (uint64_t) rooms[ROOM_ONLY_DELETIONS] : 0),
+					  "the data directory's file system");
 }
 
 Status
@@ -166,7 +129,7 @@ chain_reserve_space(ChainSpan span, uint64_t extra)
 		KV_TRY(remove_reserved());
 	}
 	/* The node's own flush may have taken some of the space. So a failure counts only if the chain no longer fits. */
-	return st == ST_NO_SPACE ? chain_check_own_space(span.end, extra) : st;
+	return st == ST_NO_SPACE ? chain_check_own_space(span.end, extra, false) : st;
 }
 
 /*

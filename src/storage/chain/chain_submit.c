@@ -247,7 +247,7 @@ admit(const Writer *w)
 	uint64_t touched = touched_after(w, 0);
 	Lsn end = wal_reserved() + size_in_log(w);
 
-	KV_TRY(chain_check_own_space(end, touched + (only_deletes ? 0 : chain_own_reserve())));
+	KV_TRY(chain_check_own_space(end, touched, !only_deletes));
 	return chain_check_followers_space(end, touched, only_deletes);
 }
 
@@ -280,7 +280,7 @@ check_rest(const Writer *w)
 {
 	for (;;) {
 		Lsn written = chain_written_out(), frozen = frozen_end();
-		Status st = chain_check_own_space(w->span.end, touched_unwritten(w, written));
+		Status st = chain_check_own_space(w->span.end, touched_unwritten(w, written), false);
 
 		if (st != ST_NO_SPACE || (frozen <= written && chain_written_out() == written))
 			return st;

@@ -27,7 +27,7 @@
 #define IDLE_PART 10
 #define IDLE_MIN_MS 500
 #define TELL_EVERY_MS 600000
-/* On a nearly full disk, history still keeps this much time, as far as it fits into one log file. */
+/* On a nearly full disk, history still keeps this much time. Just before a refusal, that is one log file at most. */
 #define FULL_DISK_MS 10000
 #define COMEBACK_MS 15000
 
@@ -258,7 +258,7 @@ compaction_requested(void)
 static const char *
 reason_to_yield(Lsn from, Lsn to)
 {
-	if (atomic_load(&kvs->space_tight))
+	if (space_gives_way(CLAIM_HISTORY))
 		return "the disk is nearly full";
 	if (compaction_requested())
 		return "a compaction was requested";
@@ -280,7 +280,8 @@ spare_recent(const Trim *t, Lsn *to)
 
 	if (now >= t->from.time + keep)
 		KV_TRY(find_old_records(t, now - keep, &old));
-	if (t->s.at - old.end > most)
+	space_claim_log(CLAIM_RECALL, old.end);
+	if (t->s.at - old.end > most && space_gives_way(CLAIM_RECALL))
 		KV_TRY(history_point_below(t->from, t->s.at - most, &far));
 	if (old.end < *to && far.at < *to)
 		*to = old.end > far.at ? old.end : far.at;
@@ -294,9 +295,11 @@ yield(Trim *t, Lsn snapshot_floor)
 	const char *why = snapshot_floor > t->from.at ? reason_to_yield(t->from.at, snapshot_floor) : NULL;
 	Lsn before = t->from.at;
 
+	if (space_level() < SPACE_TIGHT)
+		space_claim_log(CLAIM_RECALL, CLAIM_NO_LOG);
 	if (why == NULL)
 		return ST_OK;
-	if (atomic_load(&kvs->no_space) || (atomic_load(&kvs->space_tight) && !compaction_requested()))
+	if (space_level() == SPACE_FULL || (space_level() >= SPACE_TIGHT && !compaction_requested()))
 		KV_TRY(spare_recent(t, &snapshot_floor));
 	KV_TRY(raise_to_record(t, snapshot_floor));
 	if (t->from.at == before)
@@ -359,8 +362,7 @@ history_trim(void)
 	static uint64_t next_ms;
 	Lsn snapshot_floor = atomic_load(&kvs->snapshot_floor), segment = kvs->control.wal_segment_size;
 	LogPoint kept = history_kept();
-	bool urgent =
-		compaction_requested() || atomic_load(&kvs->no_space) || atomic_load(&kvs->throttle.releases_log);
+	bool urgent = compaction_requested() || space_level() == SPACE_FULL || space_awaits_release();
 	Trim t = { .from = kvs->history.wanted.at > kept.at ? kvs->history.wanted : kept };
 	Status st;
 

@@ -117,8 +117,8 @@ static void
 give_ring(const PageOwner *owner, uint64_t written)
 {
 	/* Only a leader sends its log from memory, to a member that returns. */
-	Lsn absent = wal_generation_open(wal_generation()) ? atomic_load(&kvs->absent_log) : 0;
-	Lsn keep = min_u64(atomic_load(&kvs->keep_log), absent != 0 ? absent : UINT64_MAX);
+	Lsn absent = wal_generation_open(wal_generation()) ? space_claimed_log(CLAIM_ABSENT) : CLAIM_NO_LOG;
+	Lsn keep = min_u64(space_claimed_log(CLAIM_FOLLOWER), absent);
 	Lsn needed = min_u64(kvstore_applied(), keep);
 	uint64_t behind = BEHIND_LEAST + written / BEHIND_PART;
 

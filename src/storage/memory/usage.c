@@ -60,8 +60,8 @@ kvstore_usage(StoreUsage *out)
 
 	*out = (StoreUsage){ .memory = ring_bytes() + cache_bytes() + shheap_used(),
 						 .disk = end > floor ? end - floor : 0,
-						 .disk_free = atomic_load(&kvs->space_free),
-						 .disk_needed = atomic_load(&kvs->space_needed),
+						 .disk_free = space_published().free,
+						 .disk_needed = space_published().needed,
 						 .serves_etcd = history_serves_etcd(),
 						 .backup_ms = atomic_load(&kvs->backup_ms),
 						 .archived_ms = atomic_load(&kvs->archive_seen_ms) };

@@ -57,9 +57,9 @@ fill(void *arg)
 	engine_apply_all();
 	engine_freeze();
 	engine_compact();
-	kvstore_keep_log(0);
+	space_claim_log(CLAIM_FOLLOWER, 0);
 	MUST(transfer_export(OUT, &sum));
-	kvstore_keep_log(sum.flushed);
+	space_claim_log(CLAIM_FOLLOWER, sum.flushed);
 	steps_run(&g, STEPS);
 	engine_apply_all();
 	stage();

@@ -420,13 +420,11 @@ work_without_space(Prng *g)
 
 	if (!worked(fs_free_space(".", &left), "asking for the free space"))
 		return;
-	atomic_store(&kvs->no_space, full);
-	atomic_store(&kvs->space_tight, full);
+	space_publish(&(SpacePlan){ .level = full ? SPACE_FULL : SPACE_AMPLE });
 	config.disk_reserve = (int64_t) (2 * (left - (room < left ? room : left))); /* half of it is left alone */
 	engine_work(&did);
 	config.disk_reserve = 0;
-	atomic_store(&kvs->no_space, 0);
-	atomic_store(&kvs->space_tight, 0);
+	space_publish(&(SpacePlan){ .level = SPACE_AMPLE });
 }
 
 static void

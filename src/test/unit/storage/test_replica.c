@@ -538,13 +538,13 @@ keep_and_let_go(void)
 	CHECK(wal_files_floor() == SEGMENT && flushed == written && flushed > 10 * SEGMENT);
 	/* A follower is there: bounds around a file's border. */
 	config.wal_keep = 0;
-	kvstore_keep_log(3 * SEGMENT - 8);
+	space_claim_log(CLAIM_FOLLOWER, 3 * SEGMENT - 8);
 	walwriter();
 	CHECK(wal_files_floor() == 2 * SEGMENT);
-	kvstore_keep_log(3 * SEGMENT);
+	space_claim_log(CLAIM_FOLLOWER, 3 * SEGMENT);
 	walwriter();
 	CHECK(wal_files_floor() == 3 * SEGMENT);
-	kvstore_keep_log(2 * SEGMENT); /* what is gone does not come back */
+	space_claim_log(CLAIM_FOLLOWER, 2 * SEGMENT); /* what is gone does not come back */
 	walwriter();
 	CHECK(wal_files_floor() == 3 * SEGMENT);
 	/* But not for one that is too far behind. */
@@ -557,7 +557,7 @@ keep_and_let_go(void)
 	/* Who is serving holds what it serves. */
 	CHECK(!kvstore_hold_log(4 * SEGMENT - 8));
 	CHECK(kvstore_hold_log(5 * SEGMENT + 8));
-	kvstore_keep_log(UINT64_MAX);
+	space_claim_log(CLAIM_FOLLOWER, UINT64_MAX);
 	walwriter();
 	CHECK(wal_files_floor() == 5 * SEGMENT);
 	config.wal_keep = (int64_t) (flushed - 6 * SEGMENT) + 8;

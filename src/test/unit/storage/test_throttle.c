@@ -72,17 +72,6 @@ by_room(void **state)
 }
 
 static void
-by_space(void **state)
-{
-	uint64_t spare = 100000000;
-
-	(void) state;
-	assert_int_equal(throttle_space_rate(spare, spare - 1), spare);
-	assert_int_equal(throttle_space_rate(spare / 10, spare - 1), spare / 100);
-	assert_int_equal(throttle_space_rate(0, spare), 100000);
-}
-
-static void
 pay(void **state)
 {
 	(void) state;
@@ -258,10 +247,10 @@ slowed_writes_are_counted(void)
 	atomic_store(&t->paid_ns, UINT64_MAX);
 	MUST(kvstore_advance_time(kvstore_applied_time() + 1));
 	CHECK(atomic_load(&t->slowed) == 1);
-	atomic_store(&kvs->no_space, 1);
+	space_publish(&(SpacePlan){ .level = SPACE_FULL });
 	put_plain("\1a", true);
 	CHECK(atomic_load(&t->slowed) == 1);
-	atomic_store(&kvs->no_space, 0);
+	space_publish(&(SpacePlan){ .level = SPACE_AMPLE });
 	atomic_store(&t->paid_ns, UINT64_MAX);
 	put_plain("\1a", true);
 	CHECK(atomic_load(&t->slowed) == 2);
@@ -323,8 +312,7 @@ int
 main(void)
 {
 	const struct CMUnitTest tests[] = {
-		cmocka_unit_test(by_level0), cmocka_unit_test(by_room),
-		cmocka_unit_test(by_space), cmocka_unit_test(pay), cmocka_unit_test(pauses),
+		cmocka_unit_test(by_level0), cmocka_unit_test(by_room), cmocka_unit_test(pay), cmocka_unit_test(pauses),
 		cmocka_unit_test(sample),
 		cmocka_unit_test(writers_and_worker_settle), cmocka_unit_test(who_pauses),
 		cmocka_unit_test(compaction_under_way),

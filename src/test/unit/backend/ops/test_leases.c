@@ -288,7 +288,7 @@ a_full_disk_refuses_no_lease(void)
 	start_lease_node();
 	lease = grant(0);
 	MUST(put_on('a', lease));
-	atomic_store(&kvs->no_space, 1);
+	space_publish(&(SpacePlan){ .level = SPACE_FULL });
 	CHECK(put_on('b', lease) == ST_NO_SPACE && renew(lease) == ST_OK && grant(0) != 0);
 	MUST(op_lease_revoke(lease, WAIT_MS, &version));
 	CHECK(is_stored('a', "-"));

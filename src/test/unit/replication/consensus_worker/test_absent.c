@@ -11,7 +11,7 @@
 /* This node follows, and has the whole log. The member is in step. */
 static const MemberFacts in_step = { .id = 7,
 									 .is_heard = true,
-									 .is_in_step = true,
+									 .phase = JOIN_IN_STEP,
 									 .reported = 10,
 									 .floor = 1,
 									 .written = 10,
@@ -88,11 +88,27 @@ a_member_that_catches_up_needs_only_log_that_is_here(void **state)
 	MemberFacts f = in_step;
 
 	(void) state;
-	f.is_in_step = false;
+	f.phase = JOIN_LOG;
 	f.written = 35;
 	assert_int_equal(absent_needed_by(&end, f), 10);
 	f.floor = 11;
 	assert_int_equal(absent_needed_by(&end, f), 0);
+}
+
+static void
+the_log_stays_until_a_returning_member_has_reported(void **state)
+{
+	MemberEnd end = { 0 };
+	MemberFacts f = in_step;
+
+	(void) state;
+	assert_int_equal(absent_needed_by(&end, f), 0);
+	assert_int_equal(needed_while_away(&end, f, 20), 10);
+	f.floor = 8;
+	f.written = 20;
+	f.phase = JOIN_UNKNOWN;
+	f.reported = 0;
+	assert_int_equal(absent_needed_by(&end, f), 8);
 }
 
 int
@@ -104,6 +120,7 @@ main(void)
 		cmocka_unit_test(writes_before_the_loss_do_not_count_as_missed),
 		cmocka_unit_test(a_member_without_a_report_may_need_any_log),
 		cmocka_unit_test(a_member_that_catches_up_needs_only_log_that_is_here),
+		cmocka_unit_test(the_log_stays_until_a_returning_member_has_reported),
 	};
 
 	return cmocka_run_group_tests(tests, NULL, NULL);
