@@ -68,7 +68,8 @@ subtest 'closing' => sub {
 	for my $who (sort keys %close) {
 		my $victim = named($there, app => 'victim');
 		my $victim_id = $victim->call(qw(CLIENT ID));
-		poll_until(sub { $close{$who}->($victim_id) || !eval { $victim->call('PING') } }, 60, "$who to find the connection");
+		poll_until(sub { $close{$who}->($victim_id) || !eval { $victim->call('PING') } },
+			60, "$who to find the connection");
 		ok(is_closed($victim), "$who closes a connection");
 	}
 	like(($stranger->ask([ qw(CLIENT KILL ID), $id ]))[0], qr/\A-NOPERM/, 'another user does not');

@@ -17,7 +17,8 @@ use Kvd::Test;
 use constant KEYS => 20_000;
 
 Kvd::Production->or_skip;
-my $cluster = Kvd::Production->new(proxy => 0, settings => { notify_keyspace_events => 'keyevent,generic,expired' })->start;
+my %settings = (notify_keyspace_events => 'keyevent,generic,expired');
+my $cluster = Kvd::Production->new(proxy => 0, settings => \%settings)->start;
 my $gateway = Kvd::Gateway->new('gw', $cluster)->start->wait_ready;
 my $writer = $gateway->redis;
 $writer->ask(map { [ SET => "old:$_", 'v', EX => 100_000 ] } 1 .. KEYS);

@@ -1,8 +1,9 @@
 /*
  * resp_cmd_programs.c - KVD PROGRAMS: the leader's list of the connections behind gateways (resp_programs.h).
  *
- * A gateway sends REPORT, or KVD ANONYMOUS without a login. A node or a gateway whose client lists or closes connections sends LIST or KILL with that
- * client's login, so the leader decides what the client may see and close. doc/dev/gateway.md has the formats.
+ * A gateway sends REPORT, or KVD ANONYMOUS without a login. A node or a gateway whose client lists or
+ * closes connections sends LIST or KILL with that client's login, so the leader decides what the client may see and
+ * close. doc/dev/gateway.md has the formats.
  */
 #include <stdio.h>
 #include <stdlib.h>

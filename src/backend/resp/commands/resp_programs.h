@@ -10,8 +10,8 @@
 
 /*
  * These two ask the leader for the connections behind gateways, or have it close those that match the filters of
- * CLIENT KILL, which waits for their gateways. Without a leader, and inside a transaction, *out stays empty. They may return an interruption.
- * out->listed is valid until the client's next request.
+ * CLIENT KILL, which waits for their gateways. Without a leader, and inside a transaction, *out stays empty.
+ * They may return an interruption. out->listed is valid until the client's next request.
  */
 KV_CHECK Status resp_programs_list(RespClient *k, BehindGateways *out);
 KV_CHECK Status resp_programs_kill(RespClient *k, const Slice *filters, size_t n, BehindGateways *out);

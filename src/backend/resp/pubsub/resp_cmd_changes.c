@@ -7,8 +7,8 @@
  * The request has the cursor, and within a large change also the number of events that have come. So it can be
  * repeated, also at a new leader. Expiries come from a shared journal (resp_expiries.h), so a new watch scans no keys.
  *
- * While that journal scans, the watch runs *ahead* of it, and leaves out the *late* events: the expiries for a cache, and
- * all events of keys for subscribers, to whom their order matters. The asker then keeps a second cursor, `behind`, from
+ * While that journal scans, the watch runs *ahead* of it, and leaves out the *late* events: the expiries for a cache,
+ * and all events of keys for subscribers, to whom their order matters. The asker keeps a second cursor, `behind`, from
  * which those events follow after the scan. A gateway's caches of single keys need no journal (resp_deadlines.h).
  */
 #include <stdlib.h>

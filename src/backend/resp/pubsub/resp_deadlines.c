@@ -36,18 +36,22 @@ Status
 deadline_queue_put_question(DeadlineQueue *q, uint64_t due, Buf *out)
 {
 	Slice keys = queue_bytes(&q->keys);
+	Reader in = reader_of(keys.data, keys.len), first = in;
 	uint8_t head[16];
 
 	put_u64(head, due);
-	put_u64(head + 8, keys.len > 0 ? get_u64(keys.data) : 0);
+	put_u64(head + 8, read_u64(&first));
 	KV_TRY(buf_append(out, head, sizeof head));
-	q->asked = 0;
-	for (int n = 0; q->asked < keys.len && n < QUESTION_KEYS && out->len < QUESTION_BYTES; n++) {
-		const uint8_t *length = keys.data + q->asked + 8;
+	for (int n = 0; reader_left(&in) > 0 && n < QUESTION_KEYS && out->len < QUESTION_BYTES; n++) {
+		Slice name;
 
-		KV_TRY(buf_append(out, length, 4 + (size_t) get_u32(length)));
-		q->asked += 12 + (size_t) get_u32(length);
+		(void) read_u64(&in);
+		name = read_bytes(&in, read_u32(&in));
+		put_u32(head, (uint32_t) name.len);
+		KV_TRY(buf_append(out, head, 4));
+		KV_TRY(buf_append_slice(out, name));
 	}
+	q->asked = keys.len - reader_left(&in);
 	return ST_OK;
 }
 

@@ -33,8 +33,8 @@ struct RespTracking {
 	bool broken;
 
 	/*
-	 * The prefixes of BCAST. The entries of this table and the next two begin with a Slice. In `keys` and `changed`, the
-	 * keyspace stands before each key.
+	 * The prefixes of BCAST. The entries of this table and the next two begin with a Slice. In `keys` and `changed`,
+	 * the keyspace stands before each key.
 	 */
 	KeyTable prefixes;
 	/* The keys that are watched. */
