@@ -58,9 +58,8 @@ frozen_iter(const Superversion *sv, int i, const RangeView *view)
 	return view == NULL ? it : iter_through(it, sv->frozen_end[i], view);
 }
 
-/* view: what is hidden, NULL nothing. */
-static Status
-open_sources(const Superversion *sv, const RangeView *view, TableIterOptions opt, Iter **out)
+Status
+scan_open_sources(const Superversion *sv, const RangeView *view, TableIterOptions opt, Iter **out)
 {
 	Iter *sources[MEMTABLES_MAX + 2];
 	int n = 0;
@@ -105,7 +104,7 @@ open_scan(const Superversion *sv, Snapshot *s, Slice start, Slice end, bool unbo
 	if (st == ST_OK)
 		st = buf_append_slice(&sc->end, end);
 	if (st == ST_OK)
-		st = open_sources(sv, sc->has_ranges ? &sc->ranges.base : NULL, opt, &sc->it);
+		st = scan_open_sources(sv, sc->has_ranges ? &sc->ranges.base : NULL, opt, &sc->it);
 	if (st != ST_OK) {
 		kvstore_scan_close(sc);
 		return st;

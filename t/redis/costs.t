@@ -64,7 +64,9 @@ my $has_lua = has_lua();
 my @sides = map {
 	my $client = CommandCosts->new($_->port, $_->name =~ /(\d+)/)->fill($has_lua);
 	$client->call('SAVE');
-	+{ client => $client, stats => $_->client, pids => [ map {@$_} values %{ $_->children } ] };
+	my $children = $_->children;
+	delete $children->{compactor};    # It samples tables at times of its own.
+	+{ client => $client, stats => $_->client, pids => [ map {@$_} values %$children ] };
 } @nodes;
 for my $row (grep { !$_->{grows} && ($has_lua || $_->{command} !~ /\A(?:eval|fcall)/) } @CommandCosts::ROWS) {
 	my ($small, $large) = map { cheapest($_, $row) } @sides;

@@ -32,7 +32,9 @@ sub restart { $node->restart; $r = Kvd::Redis->new($node->port); return }
 
 sub bytes_read
 {
-	my @pids = ($node->pid, map {@$_} values %{ $node->children });
+	my $children = $node->children;
+	delete $children->{compactor};    # It samples tables at times of its own.
+	my @pids = ($node->pid, map {@$_} values %$children);
 	return sum map { (eval { slurp("/proc/$_/io") } // '') =~ /^rchar: (\d+)/ ? $1 : 0 } @pids;
 }
 

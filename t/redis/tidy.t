@@ -86,6 +86,16 @@ for my $member ($cluster->nodes) {
 	like(redis($member, qw(INFO keyspace)), qr/db0:keys=1,/, $member->name . ' has one key, in small tables');
 }
 
+say_why('... also of large values that short ones have replaced');
+$c->put("large:$_", 'v' x 100_000) for 1 .. 40;
+$cluster->wait_settled;
+$_->client(timeout => 120)->checkpoint for $cluster->nodes;
+$c->put("large:$_", 'short') for 1 .. 30;
+for my $member ($cluster->nodes) {
+	$cluster->wait_for(sub { $cluster->stats($member)->{'values.bytes'} < 1_200_000 }, 120, 'the large values to go');
+}
+is_deeply([ map { length $c->get("large:$_")->{value} } 30, 31 ], [ 5, 100_000 ], 'the live values stay');
+
 say_why('a follower that is only read');
 my ($follower) = $cluster->followers;
 my $local = $follower->client(timeout => 120);

@@ -121,6 +121,7 @@ void table_lookup_end(TableLookup *l);
 typedef struct TableIterOptions {
 	bool fill_cache;     /* put blocks read into the cache (low priority) */
 	bool read_ahead;     /* compaction: read in large pieces past the cache */
+	bool past_cache;     /* single blocks are read past the cache, and do not count in its figures */
 	bool skips_damage;   /* upwards: damaged blocks are left out, so what they hide may show */
 	/* Iterators over several tables, upwards: those with nothing of this version or newer may be left out. */
 	uint64_t since;

@@ -383,7 +383,8 @@ static bool
 written_anew(const LsmDown *down, const Table *t)
 {
 	return t->info.number < down->number &&
-		(down->first.len == 0 || (goes_down(down, t) && t->info.tombstones + t->info.expiring > 0));
+		(down->first.len == 0 ||
+		 (goes_down(down, t) && (down->for_old_values || t->info.tombstones + t->info.expiring > 0)));
 }
 
 /* Tables of the last level, one or several beside each other, that were there when it began. */

@@ -370,6 +370,21 @@ lsm_tombstones_around(const Version *v, Slice first, Slice last)
 	return tombstones;
 }
 
+static void
+add_own_bytes(const Table *t, void *arg)
+{
+	*(uint64_t *) arg += t->info.bytes;
+}
+
+uint64_t
+lsm_bytes_around(const Version *v, Slice first, Slice last)
+{
+	uint64_t bytes = 0;
+
+	version_visit(v, first, last, add_own_bytes, &bytes);
+	return bytes;
+}
+
 static bool
 ends_before(const Table *a, const Table *b)
 {

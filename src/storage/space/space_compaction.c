@@ -56,8 +56,8 @@ space_note_compaction(void)
 	noted_ms = now_ms;
 }
 
-static bool
-is_at_rest(void)
+bool
+space_is_at_rest(void)
 {
 	static uint64_t since_ms;
 	static Lsn applied_then;
@@ -96,7 +96,7 @@ space_for_compaction(LsmCompactOptions *options)
 	options->space = (LsmSpace){ .is_known = is_known,
 								 .spare = rooms[ROOM_WRITES] > 0 ? (uint64_t) rooms[ROOM_WRITES] : 0,
 								 .is_tight = plan.level >= SPACE_TIGHT,
-								 .is_at_rest = is_at_rest(),
+								 .is_at_rest = space_is_at_rest(),
 								 .is_exported = links.exist,
 								 .released_below = links.released_below,
 								 .is_wanted = is_room_wanted(&plan) };

@@ -78,6 +78,8 @@ void space_tell(const SpaceFacts *f, const SpacePlan *last, const SpacePlan *pla
 
 /* Sets the room and the space of a compaction's options. */
 void space_for_compaction(LsmCompactOptions *options);
+/* Returns true if hardly anything has been written lately. */
+bool space_is_at_rest(void);
 /* Tells whether the worker has just had work to do. */
 void space_note_work(bool is_working);
 /* Claims what the running compaction has written. Call it between steps and blocks. */

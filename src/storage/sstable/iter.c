@@ -29,7 +29,7 @@ typedef struct TableIter {
 	Iter base;
 	const TableInfo *t;
 	BlockFile file;
-	bool fill_cache, skips_damage;
+	bool fill_cache, past_cache, skips_damage;
 	BlockHandle data_at;    /* the block that `data` moves in */
 	DataCursor data;
 	Buf own;                /* data block unpacked from the window */
@@ -55,7 +55,7 @@ probe_child(TableIter *it, const IndexCursor *c, uint32_t i)
 	BlockHandle h;
 
 	it->ahead.file = 0;
-	if (!it->window.always && i < c->view.n && index_child(&c->view, i, &h))
+	if (!it->past_cache && i < c->view.n && index_child(&c->view, i, &h))
 		cache_probe_begin(&it->ahead, it->t->number, h.offset);
 }
 
@@ -95,7 +95,7 @@ find_cached(TableIter *it, uint64_t offset, Slice *out)
 static Status
 load_data(TableIter *it, BlockHandle h, Slice *out)
 {
-	bool cacheable = h.size <= CACHE_BLOCK_MAX && !it->window.always;
+	bool cacheable = h.size <= CACHE_BLOCK_MAX && !it->past_cache;
 
 	if (cacheable && find_cached(it, h.offset, out)) {
 		window_hit(&it->window);
@@ -142,7 +142,7 @@ open_index(TableIter *it, uint32_t level, BlockUse use)
 		KV_TRY(block_child_check(it->t, c[-1].at, h));
 	}
 	c->at = h;
-	KV_TRY(block_load(&it->file, h, it->window.always ? BLOCK_PAST : use, &c->own, &block));
+	KV_TRY(block_load(&it->file, h, it->past_cache ? BLOCK_PAST : use, &c->own, &block));
 	fetch_start(block);
 	return index_open(&c->view, block) ? ST_OK : table_damaged(it->t, h.offset, "malformed index");
 }
@@ -376,6 +376,7 @@ table_iter(const TableInfo *t, TableIterOptions opt)
 	it->height = t->index_height;
 	it->window.always = opt.read_ahead;
 	it->fill_cache = opt.fill_cache;
+	it->past_cache = opt.past_cache || opt.read_ahead;
 	it->skips_damage = opt.skips_damage;
 	return &it->base;
 }

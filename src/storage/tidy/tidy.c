@@ -7,7 +7,7 @@
  *   1. Reads have spent more in level 0 than its compaction costs, and few writes come.
  *   2. Scans have spent more on a run of deleted or expired keys (dead_runs.c) than its removal costs.
  *   3. A large part of a range has expired (lsm/expiry.c).
- *   4. A large part of a range was deleted (tidy_deleted.c).
+ *   4. A large part of a range was deleted, or replaced by short values (tidy_deleted.c).
  *
  * Each node decides by itself. The compactions follow the usual rules, so no snapshot sees a difference.
  */
@@ -44,7 +44,7 @@ uint64_t tidy_reads_min = 16384;
  * log time `time`.
  */
 typedef struct Job {
-	bool planned, begun;
+	bool planned, begun, for_old_values;
 	TidyReason reason;
 	Buf first, last; /* The range's bounds, or empty to compact level 0. */
 	Lsn at;
@@ -105,7 +105,7 @@ plan(TidyReason reason, Slice first, Slice last, Lsn at, uint64_t time)
 	job->at = at;
 	job->time = time;
 	job->planned = true;
-	job->begun = false;
+	job->begun = job->for_old_values = false;
 	return ST_OK;
 }
 
@@ -284,11 +284,18 @@ plan_expired(const Version *v, Lsn oldest)
 static Status
 plan_deleted(Lsn oldest)
 {
-	const Table *t;
-	Lsn at;
+	for (TidySearch kind = 0; kind < TIDY_SEARCHES && !tidy.searching; kind++) {
+		const Table *t;
+		Lsn at;
 
-	KV_TRY(tidy_find_deleted(oldest, &t, &at, &tidy.searching));
-	return t != NULL ? plan(TIDY_FOR_DELETIONS, t->smallest, t->largest, at, 0) : ST_OK;
+		KV_TRY(tidy_find_deleted(kind, oldest, &t, &at, &tidy.searching));
+		if (t == NULL)
+			continue;
+		KV_TRY(plan(TIDY_FOR_DELETIONS, t->smallest, t->largest, at, 0));
+		tidy.job.for_old_values = kind == SEARCH_SHRUNK;
+		break;
+	}
+	return ST_OK;
 }
 
 /* ---- the next step */
@@ -338,6 +345,7 @@ begin(Job *job)
 	job->down.flushed = job->at;
 	job->down.first = slice_buf(&job->first);
 	job->down.last = slice_buf(&job->last);
+	job->down.for_old_values = job->for_old_values;
 	job->down.only_level0 = job->first.len == 0;
 	job->begun = true;
 	return true;

@@ -227,14 +227,80 @@ child_few_expired(void)
 	CHECK(estimated_keys() > 5 * KEYS - KEYS / 4 && estimated_keys() < 5 * KEYS + KEYS / 4);
 }
 
+/* ---- large values that have become short */
+
+static const uint8_t large_value[65536];
+
+static void
+start_with_large_values(void)
+{
+	start();
+	write_values(OP_PUT, 0, 100, 0, slice_of(large_value, sizeof large_value));
+}
+
+static void
+child_shrunk(void)
+{
+	start_with_large_values();
+	flush();
+	write_keys(OP_PUT, 0, 100, 0);
+	pass_seconds(RETENTION_S / 2);
+	CHECK(figure("compaction.for_deletions") == 0);
+	pass_seconds(2 * RETENTION_S);
+	CHECK(figure("values.files") == 0 && stored().entries == 100);
+}
+
+static void
+child_shrunk_in_one_table(void)
+{
+	start_with_large_values();
+	write_keys(OP_PUT, 0, 30, 0);
+	pass_seconds(RETENTION_S / 2);
+	flush();
+	pass_seconds(2 * RETENTION_S);
+	CHECK(figure("values.dead_bytes") >= 29 * sizeof large_value && stored().entries == 100);
+}
+
+static void
+child_few_large_deleted(void)
+{
+	start_with_large_values();
+	write_keys(OP_PUT, 100, 2 * KEYS, 0);
+	flush();
+	write_keys(OP_DELETE, 0, 100, 0);
+	pass_seconds(2 * RETENTION_S);
+	CHECK(figure("values.files") == 0 && stored().entries == 2 * KEYS - 100);
+}
+
+static void
+child_few_large_expired(void)
+{
+	start_with_large_values();
+	write_keys(OP_PUT, 100, 2 * KEYS, 0);
+	flush();
+	write_keys(OP_PUT, 0, 50, 2000);
+	write_values(OP_TOUCH, 50, 100, 2000, slice_of(NULL, 0));
+	pass_seconds(4 * RETENTION_S);
+	CHECK(figure("values.files") == 0);
+}
+
+static void
+child_not_shrunk(void)
+{
+	start_with_large_values();
+	flush();
+	write_values(OP_PUT, 0, 50, 0, slice_of(large_value, sizeof large_value));
+	write_keys(OP_PUT, 50, 60, 0);
+	write_keys(OP_PUT, 100, KEYS, 0);
+	pass_seconds(2 * RETENTION_S);
+	CHECK(figure("compaction.for_deletions") == 0);
+}
+
 /* The new deadlines take a few kilobytes of the memtable. */
 static void
 child_large_values(void)
 {
-	static const uint8_t value[65536];
-
-	start();
-	write_values(OP_PUT, 0, 100, 0, slice_of(value, sizeof value));
+	start_with_large_values();
 	flush();
 	write_values(OP_TOUCH, 0, 100, 2000, slice_of(NULL, 0));
 	CHECK(figure("values.files") > 0 && figure("log.flushed") < kvstore_applied());
@@ -290,6 +356,11 @@ main(void)
 		IN_CHILD("older values go with them", child_older_values),
 		IN_CHILD("a few expired keys are not worth a compaction", child_few_expired),
 		IN_CHILD("large values go when their deadlines are in the memtable", child_large_values),
+		IN_CHILD("large values go when short ones have replaced them", child_shrunk),
+		IN_CHILD("they count as dead, also if one table has both", child_shrunk_in_one_table),
+		IN_CHILD("a few large values go when they are deleted", child_few_large_deleted),
+		IN_CHILD("or when they have expired", child_few_large_expired),
+		IN_CHILD("other writes cause no such compaction", child_not_shrunk),
 		IN_CHILD("deadlines are found again after a restart", child_restart),
 		IN_CHILD("only a leader advances log time", child_closed_gate),
 	};
