@@ -31,8 +31,12 @@
 #define ORDINARY_RESERVE (384 * MB)
 
 #define FLUSH_LEAST (2 * MB)
-/* The lowest default of disk_reserve. The largest record has to fit into it twice, in the log and in a table. */
+/* The lowest disk_reserve. The largest record has to fit into it twice, in the log and in a table. */
 #define RESERVE_LEAST (36 * MB)
+/* The part of the least reserve that is for the log of deletions, their tables, and writes between two checks. */
+#define DELETIONS_ROOM (8 * MB)
+/* A file's data was in the log when the file was written, and the reserve was free. So it has at most this part. */
+#define LARGEST_FILE_PART 3
 
 static void
 lower(int64_t *setting, bool is_named, int64_t most)
@@ -90,16 +94,43 @@ config_disk_fit(Config *c, DiskNamed named, int64_t volume)
 		c->memtable_flush_size = scaled(ORDINARY_FLUSH, volume, FLUSH_LEAST);
 }
 
+static int64_t
+flush_bytes(const Config *c)
+{
+	bool is_early = c->memtable_flush_size != 0 && c->memtable_flush_size < c->memtable_size;
+
+	return is_early ? c->memtable_flush_size : c->memtable_size;
+}
+
+static int64_t
+log_files_bytes(const Config *c)
+{
+	return (c->wal_spare_segments + 1) * c->wal_segment_size;
+}
+
+/* A file goes only after its live data is written again. The largest step copies a value file, and rewrites a table. */
+void
+config_disk_raise_reserve(Config *c, int64_t volume)
+{
+	int64_t files = flush_bytes(c) + c->table_size, least;
+
+	if (volume != 0 && files > volume / LARGEST_FILE_PART)
+		files = volume / LARGEST_FILE_PART / MB * MB;
+	least = files + log_files_bytes(c) + DELETIONS_ROOM;
+	if (least < RESERVE_LEAST)
+		least = RESERVE_LEAST;
+	if (c->disk_reserve != 0 && c->disk_reserve < least)
+		c->disk_reserve = least;
+}
+
 int64_t
 config_disk_needed(const Config *c)
 {
-	return c->disk_reserve + (c->wal_spare_segments + 1) * c->wal_segment_size + MB;
+	return c->disk_reserve + log_files_bytes(c) + MB;
 }
 
 uint64_t
 config_flush_bytes(void)
 {
-	bool is_early = config.memtable_flush_size != 0 && config.memtable_flush_size < config.memtable_size;
-
-	return (uint64_t) (is_early ? config.memtable_flush_size : config.memtable_size);
+	return (uint64_t) flush_bytes(&config);
 }

@@ -65,6 +65,11 @@ volume_explain(void)
 			 "the data directory's file system has only %" PRIu64 " MB, so some defaults are smaller: "
 			 "history_max_size is %s, and disk_reserve is %" PRId64 "MB",
 			 volume_bytes >> 20, history.value, config.disk_reserve / MB);
+	if (any_setting_is_from(SOURCE_RAISED))
+		elog(LOG_LEVEL_LOG,
+			 "disk_reserve is raised to %" PRId64 "MB, because deleting keys could not free a full disk with less; "
+			 "set at least that to silence this message",
+			 config.disk_reserve / MB);
 	if (history.source == SOURCE_SMALL)
 		elog(LOG_LEVEL_LOG,
 			 "history, and so undo, reaches back at most %s of log; for more, set history_max_size with "

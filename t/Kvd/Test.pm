@@ -144,6 +144,8 @@ our %SMALL = (
 $ENV{KVD_TEST_POOL_BACKENDS} //= 3;
 # A node gives memory back after so long, and may flush for that. So the duration of a suite changes none of its counts.
 $ENV{KVD_TEST_RELEASE_MS} //= 3_600_000;
+# A node takes disk_reserve as it is, however small. So a suite can reach the last byte of a disk.
+$ENV{KVD_TEST_ANY_RESERVE} = 1;
 
 my $main_pid = $$;
 my $base;       # directory of this run of this suite

@@ -7,7 +7,7 @@
  *
  * The setting small_defaults, which kvd-redis-server turns on for a new data directory, lowers some defaults on any
  * volume. Only with it is the limit of history lowered. A setting that the operator has set (is *named*) keeps its
- * value.
+ * value. The one exception is a disk_reserve that is too small to free a full disk.
  */
 #ifndef COMMON_CONFIG_DISK_H
 #define COMMON_CONFIG_DISK_H
@@ -27,6 +27,11 @@ typedef struct DiskNamed {
 void config_disk_make_small(Config *c, DiskNamed named);
 /* Lowers the defaults to fit a volume of `volume` bytes. It changes nothing if `volume` is 0, which means unknown. */
 void config_disk_fit(Config *c, DiskNamed named, int64_t volume);
+/*
+ * Raises disk_reserve to the least with which deleting frees a full disk, unless it is 0, which turns the reserve off.
+ * `volume` is as above.
+ */
+void config_disk_raise_reserve(Config *c, int64_t volume);
 /* Returns the free disk space, in bytes, that a new data directory needs to accept writes. */
 int64_t config_disk_needed(const Config *c);
 /* Returns how many bytes of new data one flush of a memtable usually writes, under the current settings. */
