@@ -174,6 +174,8 @@ void size_limits_inserted(const Admission *a);
  * a record that can only fail as a whole. This is only a hint.
  */
 bool size_limits_are_tight(void);
+/* Returns true if this node leads, and its caches can evict more than the disk lacks for writes. */
+bool size_limits_can_free_disk(void);
 /* Waits until the published sizes include all writes that have been answered, but at most timeout_ms. */
 void size_limits_await(int timeout_ms);
 

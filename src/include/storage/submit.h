@@ -59,6 +59,8 @@ typedef struct Submission {
 	/* With no_sleep, how long the caller has been trying. */
 	uint32_t waited_ms;
 	WhenFull when_full;
+	/* If this is true, the submission waits on a full disk for as long as caches evict, but at most timeout_ms. */
+	bool awaits_eviction;
 	/*
 	 * The keys or the ranges that a transaction has read. At most one is set. The record is then inserted exactly where
 	 * their check of the log ends (rules X1 and X7).

@@ -146,6 +146,16 @@ limit_counters(const SizeLimit *l)
 	return &limit_shared->counters[l->slot];
 }
 
+/*
+ * Returns the published size plus all that was admitted since. Unlike a meter's sum, it is valid during pauses and
+ * scans.
+ */
+static inline uint64_t
+limit_size_at_most(LimitCounters *f, uint64_t admitted)
+{
+	return atomic_load(&f->used) + (admitted - atomic_load(&f->settled));
+}
+
 /* ---- limit_table.c */
 /* Returns a number that identifies both the table that size_limits() last returned and this log generation. */
 uint64_t limit_scope_id(uint32_t generation);
@@ -478,5 +488,28 @@ KV_CHECK Status follow_log(Meter *meters, MeterView *v);
 /* Adds evictions to the record that free about `excess` bytes, but of at most `most` keys. */
 KV_CHECK Status evict_some(Meter *m, MeterView *v, uint64_t excess, uint32_t most, FieldRemoval *record);
 bool evict_finds_nothing(const Meter *m);
+
+/* ---- limit_disk.c */
+
+/* The wait until a tight disk has freed what was dead at the position `mark`, which is 0 if there is no wait. */
+typedef struct DiskWait {
+	Lsn mark;
+	/* True if the compaction worker has done so. */
+	bool is_freed;
+	/* The monotonic time of the last progress, or of the last help for the worker. */
+	uint64_t since_ms;
+} DiskWait;
+
+typedef struct DiskFit {
+	/* The size for which the disk has room, by the slot of a cache. It is 0 if only the limit counts. */
+	uint64_t bound[SIZE_LIMITS_MAX];
+	DiskWait wait;
+} DiskFit;
+
+/*
+ * Lowers or raises the bounds of the caches among the meters, which are indexed by slot. Returns true if the disk
+ * waits for the caches, so that the next call should come soon.
+ */
+bool limit_fit_disk(DiskFit *fit, const Meter *meters);
 
 #endif
