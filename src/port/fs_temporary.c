@@ -9,6 +9,8 @@
 #include <sys/mman.h>
 #include <unistd.h>
 
+#include "port/fs_allocate.h"
+
 /*
  * Allocates the file's blocks, and maps it. Returns 0 or an errno value. Without blocks, a write to the memory would
  * get SIGBUS when the disk is full.
@@ -16,13 +18,13 @@
 static int
 allocate_and_map(int fd, size_t bytes, void **out)
 {
-	int error;
+	uint64_t taken;
+	int error = fs_allocate_open(fd, bytes, &taken);
 
-	do
-		error = posix_fallocate(fd, 0, (off_t) bytes);
-	while (error == EINTR);
 	if (error != 0)
 		return error;
+	if (taken < bytes)
+		return EOPNOTSUPP;
 	*out = mmap(NULL, bytes, PROT_READ | PROT_WRITE, MAP_SHARED, fd, 0);
 	return *out == MAP_FAILED ? errno : 0;
 }
@@ -46,7 +48,7 @@ fs_map_temporary(const char *path, size_t bytes, void **out)
 		return ST_OK;
 	return status_fail(error == ENOSPC || error == EDQUOT || error == EFBIG ? ST_NO_SPACE : ST_IO_ERROR,
 					   "cannot make the temporary file \"%s\" of %zu bytes: %s", path, bytes,
-					   strerror(error));
+					   error == EOPNOTSUPP ? "this file system cannot reserve space" : strerror(error));
 }
 
 void

@@ -10,8 +10,11 @@
 
 /*
  * Creates the file, with blocks for `bytes`. After a failure, such as NO_SPACE, the file may exist with a part of them.
- * It stays empty on a file system that cannot allocate blocks in advance.
+ * *taken is how many of the bytes the file really occupies. That is hardly any on a file system that cannot allocate
+ * blocks in advance, which is no failure.
  */
-KV_CHECK Status fs_allocate(const char *path, uint64_t bytes);
+KV_CHECK Status fs_allocate(const char *path, uint64_t bytes, uint64_t *taken);
+/* Does the same for an empty file that the kernel has open. Returns 0 or an errno value. */
+KV_CHECK int fs_allocate_open(int fd, uint64_t bytes, uint64_t *taken);
 
 #endif

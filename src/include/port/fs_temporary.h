@@ -13,8 +13,8 @@
 
 /*
  * Maps `bytes` of zeros that are backed by a temporary file. The file has the name `path` only during this call, and
- * its blocks are allocated in advance. Returns NO_SPACE if the disk is full, or IO_ERROR. If the disk later fails to
- * read a page, the process gets SIGBUS.
+ * its blocks are allocated in advance. Returns NO_SPACE if the disk is full, or IO_ERROR, also on a file system that
+ * allocates none in advance. If the disk later fails to read a page, the process gets SIGBUS.
  */
 KV_CHECK Status fs_map_temporary(const char *path, size_t bytes, void **out);
 /* Tells the kernel that this whole mapping is used at random, so that a page fault reads only its own page. */

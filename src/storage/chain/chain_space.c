@@ -112,7 +112,7 @@ Status
 chain_reserve_space(ChainSpan span, uint64_t extra)
 {
 	uint64_t log = span.end - min_u64(span.end, wal_written());
-	uint64_t needed = log + span.end - min_u64(span.end, chain_written_out()) + extra, left, bytes;
+	uint64_t needed = log + span.end - min_u64(span.end, chain_written_out()) + extra, left, bytes, taken;
 	Status st;
 
 	/* The WAL writer may not have seen the end of the last chain yet. */
@@ -122,9 +122,12 @@ chain_reserve_space(ChainSpan span, uint64_t extra)
 	/* What is missing is held by a table that is being written, or by log that is about to be released. */
 	bytes = min_u64(left, needed + needed / OVERHEAD_PART + OVERHEAD_LEAST);
 	kvs->chain.reserved = bytes;
-	st = fs_allocate(RESERVED_FILE, bytes);
-	/* A process that has released the space meanwhile may have done so before the file existed. */
-	if (st != ST_OK || kvs->chain.reserved == 0) {
+	st = fs_allocate(RESERVED_FILE, bytes, &taken);
+	/*
+	 * Only what the file has really taken counts as free for the chain. A process that has released the space meanwhile
+	 * may have done so before the file existed.
+	 */
+	if (st != ST_OK || taken == 0 || !atomic_compare_exchange_strong(&kvs->chain.reserved, &bytes, taken)) {
 		kvs->chain.reserved = 0;
 		KV_TRY(remove_reserved());
 	}
