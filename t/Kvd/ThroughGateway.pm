@@ -13,7 +13,7 @@ Kvd::ThroughGateway - makes the Redis clients of any suite connect through a gat
 
 Each node gets a gateway when the first L<Kvd::Redis> connects to it. A fresh gateway hides what piles up in it, so that
 gateway first serves 100,000 requests, with waits and subscriptions among them. None of them changes a key. If the
-node demands a login by then, and L<Kvd::Access> knows none, they are requests that need none.
+node demands a login by then, they are requests that need none.
 t/gateway/suites.t runs the suites in this way. A suite ends early after the test that t/gateway/exceptions names
 with "the rest after".
 
@@ -24,14 +24,13 @@ use warnings;
 use File::Basename qw(dirname);
 use Test::More ();
 use Test2::API qw(test2_stack);
-use Kvd::Access;
 use Kvd::Dialogs;
 use Kvd::Gateway;
 use Kvd::Proxy;
 use Kvd::Redis;
 use Kvd::Test;
 
-use constant { ROUNDS => 100, READS => 996, REQUESTS => 100_000 };
+use constant { ROUNDS => 100, READS => 996 };
 
 my ($is_slow, %gateway);
 
@@ -74,10 +73,9 @@ sub deliver_events
 
 sub warm_up
 {
-	my ($gateway, @login) = @_;
+	my ($gateway) = @_;
 	local $Kvd::Redis::way = sub { $_[0] };
 	my ($redis, $waiter) = map { $gateway->redis } 1, 2;
-	$_->ask(@login ? [ AUTH => @login ] : ()) for $redis, $waiter;
 	my @round = (([qw(EXISTS warm:up)]) x READS, [qw(BLPOP warm:up 0.001)], [qw(SUBSCRIBE warm:up)], ['UNSUBSCRIBE'],
 		['PING']);
 	my $lacks_login = $redis->call(qw(EXISTS warm:up)) =~ /\ANOAUTH/;
@@ -95,8 +93,7 @@ sub start_gateway
 	my $proxy = $is_slow && Kvd::Proxy->start(link => $address);
 	local $ENV{KVD_TEST_PEERS} = $proxy ? "$address=127.0.0.1:" . $proxy->port('link') : '';
 	my $gateway = Kvd::Gateway->new('gateway-' . $node->pid, $node)->start->wait_ready;
-	warm_up($gateway, Kvd::Access::login_for($node->port));
-	poll_until(sub { $gateway->metric('requests_total') >= REQUESTS }, 60, 'the requests of the warm-up');
+	warm_up($gateway);
 	$proxy->set('link', rate => 1_000_000, delay => 20) if $proxy;
 	return { gateway => $gateway, proxy => $proxy };
 }

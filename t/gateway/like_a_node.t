@@ -12,6 +12,7 @@ use Kvd::Gateway;
 use Kvd::Launcher;
 use Kvd::Redis;
 use Kvd::Test;
+use Kvd::ThroughGateway ();
 
 sub sent { my ($redis, @words) = @_; $redis->send_bytes(Kvd::Redis::encoded(@words)); return $redis }
 
@@ -72,6 +73,8 @@ subtest 'in front of kvd-redis-server' => sub {
 	sent($worker, qw(BLPOP jobs 0));
 	is_deeply([ $client->ask([qw(PUBLISH news m)], [qw(RPUSH jobs j)]) ], [ ":1\r\n", ":1\r\n" ], 'it writes');
 	like($subscriber->answer . $worker->answer, qr/message.*jobs/s, 'a subscriber and a worker are served');
+	Kvd::ThroughGateway::warm_up($gateway);
+	cmp_ok($gateway->metric('requests_total'), '>=', 100_000, 'the warm-up of suites.t needs no login');
 	$gateway->stop;
 	$server->stop;
 };
