@@ -67,7 +67,8 @@ volume_explain(void)
 			 volume_bytes >> 20, history.value, config.disk_reserve / MB);
 	if (any_setting_is_from(SOURCE_RAISED))
 		elog(LOG_LEVEL_LOG,
-			 "disk_reserve is raised to %" PRId64 "MB, because deleting keys could not free a full disk with less; "
+			 "disk_reserve is raised to %" PRId64
+			 "MB, because deleting keys could not free a full disk with less; "
 			 "set at least that to silence this message",
 			 config.disk_reserve / MB);
 	if (history.source == SOURCE_SMALL)
