@@ -43,7 +43,7 @@ $(BUILD)/unit/storage/test_tidy: UNIT_WRAP = clock_mono_ns
 $(BUILD)/unit/postmaster/test_lock: UNIT_WRAP = clock_mono_ns child_poll
 $(BUILD)/unit/libkv/test_addresses: UNIT_WRAP = getaddrinfo freeaddrinfo
 $(BUILD)/unit/postmaster/test_pages: UNIT_WRAP = clock_mono_ns proc_shm_map_large proc_shm_unmap proc_shm_join \
-	activity_memory proc_shm_touch growing_parts
+	activity_memory reported_memory proc_shm_touch growing_parts
 $(BUILD)/unit/libkv/test_faults $(BUILD)/unit/libkv/test_sessions: UNIT_WRAP = clock_mono_ns nanosleep
 UNIT_WRAP_LD = $(UNIT_WRAP:%=-Wl,--wrap=%)
 define unit_rule

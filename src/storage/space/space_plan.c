@@ -111,20 +111,20 @@ log_kept_by(const SpaceFacts *f, const SpacePlan *p, ClaimKind kind)
 
 /* ---- copies and backups */
 
-static uint64_t
-room_lost_to(const Transfer *t, const SpacePlan *p)
-{
-	return t->is_under_way ? positive(t->most_room - p->room[ROOM_WRITES]) : 0;
-}
-
+/* A running compaction's bytes are not lost yet. But they are when it ends, if the transfer has links to its inputs. */
 static Transfer
-follow_transfer(Transfer t, bool exists, const SpacePlan *p)
+follow_transfer(Transfer t, bool exists, const SpaceFacts *f, const SpacePlan *p)
 {
-	if (p->now_ms < t.gives_way_until_ms)
+	int64_t room = p->room[ROOM_WRITES] + (int64_t) f->claim[CLAIM_COMPACTION].bytes;
+
+	if (f->now_ms < t.gives_way_until_ms) {
+		t.lost = min_u64(t.lost, positive(t.most_room - room));
 		return t;
+	}
 	if (!exists || !t.is_under_way || t.gives_way_until_ms != 0)
-		return (Transfer){ .is_under_way = exists, .most_room = p->room[ROOM_WRITES] };
-	t.most_room = t.most_room > p->room[ROOM_WRITES] ? t.most_room : p->room[ROOM_WRITES];
+		return (Transfer){ .is_under_way = exists, .most_room = room };
+	t.most_room = t.most_room > room ? t.most_room : room;
+	t.lost = (uint64_t) (t.most_room - room);
 	return t;
 }
 
@@ -194,10 +194,10 @@ returning_bytes(const SpaceFacts *f, const SpacePlan *last, const SpacePlan *p)
 	uint64_t bytes =
 		less(floor_without(f, p, p->giving_way), is_stuck ? floor_without(f, p, last->giving_way) : f->first);
 
-	if (p->copy.gives_way_until_ms != 0)
-		bytes = max_u64(bytes, room_lost_to(&p->copy, p));
-	if (p->backup.gives_way_until_ms != 0)
-		bytes = max_u64(bytes, room_lost_to(&p->backup, p));
+	if ((p->giving_way & claim_bit(CLAIM_JOINER)) != 0)
+		bytes = max_u64(bytes, p->copy.lost);
+	if ((p->giving_way & claim_bit(CLAIM_BACKUP)) != 0)
+		bytes = max_u64(bytes, p->backup.lost);
 	return bytes;
 }
 
@@ -222,7 +222,7 @@ has_to_give_way(const SpaceFacts *f, const SpacePlan *p, ClaimKind kind)
 	/* A copy that has taken nothing stays, because a full cluster may need that member to delete anything. */
 	if (kind == CLAIM_JOINER)
 		return expected < (int64_t) copy_gives_way_below(p) &&
-			   max_u64(room_lost_to(&p->copy, p), log_kept_by(f, p, kind)) > p->last_bytes;
+			   max_u64(p->copy.lost, log_kept_by(f, p, kind)) > p->last_bytes;
 	return expected < (int64_t) p->last_bytes;
 }
 
@@ -322,8 +322,8 @@ list_what_is_kept(const SpaceFacts *f, SpacePlan *p)
 {
 	for (ClaimKind kind = 0; kind <= CLAIM_READER; kind++)
 		p->keeps[kind] = log_kept_by(f, p, kind);
-	p->keeps[CLAIM_JOINER] = max_u64(p->keeps[CLAIM_JOINER], room_lost_to(&p->copy, p));
-	p->keeps[CLAIM_BACKUP] = max_u64(p->keeps[CLAIM_BACKUP], room_lost_to(&p->backup, p));
+	p->keeps[CLAIM_JOINER] = max_u64(p->keeps[CLAIM_JOINER], p->copy.lost);
+	p->keeps[CLAIM_BACKUP] = max_u64(p->keeps[CLAIM_BACKUP], p->backup.lost);
 	p->keeps[CLAIM_FLUSH] = f->unflushed;
 	p->keeps[CLAIM_COMPACTION] = f->claim[CLAIM_COMPACTION].bytes;
 	p->keeps[CLAIM_LARGE_WRITE] = f->claim[CLAIM_LARGE_WRITE].bytes;
@@ -352,10 +352,10 @@ space_plan(const SpaceFacts *facts, const SpacePlan *last)
 	p.level = level_of_room(f, last, &p);
 	/* Compactions need room, too. So an absent member gets only half of the room that there would be without it. */
 	p.absent_share = (last->absent_alone + positive(expected_room(f, &p))) / 2;
-	p.copy = follow_transfer(last->copy, f->claim[CLAIM_JOINER].from != CLAIM_NO_LOG, &p);
+	p.copy = follow_transfer(last->copy, f->claim[CLAIM_JOINER].from != CLAIM_NO_LOG, f, &p);
 	p.backup = follow_transfer(
 		last->backup, f->claim[CLAIM_BACKUP].bytes > 0 || (f->linked != LINKED_NONE && !p.copy.is_under_way),
-		&p);
+		f, &p);
 	choose_who_gives_way(f, last, &p);
 	p.log_floor = space_plan_log_floor(f, &p);
 	p.absent_most = (p.giving_way & claim_bit(CLAIM_ABSENT)) != 0 ? 0 : absent_bound(f, &p);

@@ -36,7 +36,7 @@ typedef struct SpaceFacts {
 	/* A memtable is flushed at this size, which is small if memtable_flush_size says so. */
 	uint64_t flush_size;
 	bool flush_size_is_set, keep_max_is_set;
-	/* The log's files begin at `first`. Tables have the log below `flushed`, and a part of a large write up to `in_tables`. */
+	/* The log's files begin at `first`. Tables have the log below `flushed`, and of a large write up to `in_tables`. */
 	Lsn first, flushed, in_tables, written;
 	/* The bytes of log that still need space in tables. */
 	uint64_t unflushed;
@@ -58,6 +58,8 @@ typedef struct Transfer {
 	/* The most room for writes, and the most bytes that were missing, since it began. */
 	int64_t most_room;
 	uint64_t most_missing;
+	/* How much of that room is gone. So much may return when it ends. */
+	uint64_t lost;
 	/* It sets aside a share of `budget`, which shrinks as it advances. Both are 0 unless it may slow the writers. */
 	uint64_t budget, set_aside;
 	/* It gives way until then. This is 0 if it does not. */

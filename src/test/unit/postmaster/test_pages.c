@@ -41,11 +41,18 @@ uint64_t __wrap_clock_mono_ns(void);
 Status __wrap_proc_shm_touch(void *p, size_t bytes);
 void __wrap_growing_parts(bool attached, Growing out[GROWING_PARTS]);
 Growing __wrap_activity_memory(void);
+Growing __wrap_reported_memory(void);
 
 Growing
 __wrap_activity_memory(void)
 {
 	return (Growing){ .memory = { (const uint8_t *) &base, 0 } };
+}
+
+Growing
+__wrap_reported_memory(void)
+{
+	return __wrap_activity_memory();
 }
 
 Status
