@@ -62,7 +62,7 @@ typedef struct CopyJob {
 	uint64_t files, new_files, new_bytes;
 	/* Why the tables of the newest backup could not be reused in spite of may_extend, or else NULL. */
 	const char *why_all;
-	/* The backup has failed because the node no longer keeps its files or its log. */
+	/* The backup has failed because the node lacked the space to keep its files. */
 	bool was_given_up;
 } CopyJob;
 

@@ -248,7 +248,8 @@ fetch_client_take_bytes(FetchClient *c, Buf *own, Slice *bytes)
 	Status st = fetch_client_answer(c, bytes);
 	Buf taken = c->in;
 
-	if (st == ST_NOT_FOUND)
+	c->was_given_up = st == ST_NOT_FOUND;
+	if (c->was_given_up)
 		return status_fail(ST_CLOSED,
 						   "the other node had to remove the files that are being copied: its disk is full");
 	KV_TRY(st);

@@ -27,8 +27,10 @@
 #define IDLE_PART 10
 #define IDLE_MIN_MS 500
 #define TELL_EVERY_MS 600000
-/* On a nearly full disk, history still keeps this much time. Just before a refusal, that is one log file at most. */
+/* On a nearly full disk, history still keeps this much time, as far as it fits into one log file. */
 #define FULL_DISK_MS 10000
+/* For so long after a forwarded write it keeps all of that time for recalls, although that slows fast writers. */
+#define RECALLS_MS 3600000
 #define COMEBACK_MS 15000
 
 typedef struct Trim {
@@ -275,13 +277,14 @@ spare_recent(const Trim *t, Lsn *to)
 	uint64_t keep =
 		config.snapshot_retention < FULL_DISK_MS ? (uint64_t) config.snapshot_retention : FULL_DISK_MS;
 	uint64_t now = log_time_now(&t->s), most = kvs->control.wal_segment_size;
+	bool expects_recalls = now < atomic_load(&kvs->history.forwarded_ms) + RECALLS_MS;
 	OldRecords old = { .end = t->from.at };
 	LogPoint far = t->from;
 
 	if (now >= t->from.time + keep)
 		KV_TRY(find_old_records(t, now - keep, &old));
-	space_claim_log(CLAIM_RECALL, old.end);
-	if (t->s.at - old.end > most && space_gives_way(CLAIM_RECALL))
+	space_claim_log(CLAIM_RECALL, expects_recalls ? old.end : CLAIM_NO_LOG);
+	if (t->s.at - old.end > most && (!expects_recalls || space_gives_way(CLAIM_RECALL)))
 		KV_TRY(history_point_below(t->from, t->s.at - most, &far));
 	if (old.end < *to && far.at < *to)
 		*to = old.end > far.at ? old.end : far.at;

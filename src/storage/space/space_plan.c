@@ -27,6 +27,8 @@
 #define HELD_RATE 250000
 #define HELD_MS 15000
 #define FORGIVEN_PART 4
+/* No writer pauses for longer at a time (storage/throttle.c). */
+#define PAUSE_MAX_MS 1000
 
 static uint64_t
 less(uint64_t a, uint64_t b)
@@ -121,8 +123,10 @@ follow_transfer(Transfer t, bool exists, const SpaceFacts *f, const SpacePlan *p
 		t.lost = min_u64(t.lost, positive(t.most_room - room));
 		return t;
 	}
-	if (!exists || !t.is_under_way || t.gives_way_until_ms != 0)
+	if (!exists || t.gives_way_until_ms != 0)
 		return (Transfer){ .is_under_way = exists, .most_room = room };
+	/* A new one has begun since the last plan, and finds that plan's room here. */
+	t.is_under_way = true;
 	t.most_room = t.most_room > room ? t.most_room : room;
 	t.lost = (uint64_t) (t.most_room - room);
 	return t;
@@ -163,8 +167,11 @@ holds_writers_too_long(const SpaceFacts *f, const SpacePlan *last, SpacePlan *p)
 {
 	uint64_t passed = less(f->now_ms, last->now_ms);
 	bool is_held = last->copy.set_aside > 0 && last->write_rate != 0 && last->write_rate < HELD_RATE;
+	/* A pause is counted at once, but lasts for several plans. */
+	uint64_t pauses = last->pause_left_ms + less(f->paused_ms, last->paused_ms);
 
-	p->held_ms = last->held_ms + (is_held ? min_u64(passed, less(f->paused_ms, last->paused_ms)) : 0);
+	p->pause_left_ms = min_u64(less(pauses, passed), PAUSE_MAX_MS);
+	p->held_ms = last->held_ms + (is_held ? min_u64(passed, pauses) : 0);
 	p->held_ms = last->copy.is_under_way ? less(p->held_ms, passed / FORGIVEN_PART) : 0;
 	if (p->held_ms < HELD_MS || !p->copy.is_under_way)
 		return false;
@@ -185,6 +192,14 @@ give_way(SpacePlan *p, ClaimKind kind)
 		t->gives_way_until_ms = p->now_ms + SPACE_RELEASE_MS;
 }
 
+/* Returns the room that is lost to the copy or the backup that gives way. Both may have links to the same files. */
+static uint64_t
+lost_to_transfers(const SpacePlan *p)
+{
+	return max_u64((p->giving_way & claim_bit(CLAIM_JOINER)) != 0 ? p->copy.lost : 0,
+				   (p->giving_way & claim_bit(CLAIM_BACKUP)) != 0 ? p->backup.lost : 0);
+}
+
 /* Returns the bytes that are about to return from the claims that give way so far. */
 static uint64_t
 returning_bytes(const SpaceFacts *f, const SpacePlan *last, const SpacePlan *p)
@@ -194,11 +209,7 @@ returning_bytes(const SpaceFacts *f, const SpacePlan *last, const SpacePlan *p)
 	uint64_t bytes =
 		less(floor_without(f, p, p->giving_way), is_stuck ? floor_without(f, p, last->giving_way) : f->first);
 
-	if ((p->giving_way & claim_bit(CLAIM_JOINER)) != 0)
-		bytes = max_u64(bytes, p->copy.lost);
-	if ((p->giving_way & claim_bit(CLAIM_BACKUP)) != 0)
-		bytes = max_u64(bytes, p->backup.lost);
-	return bytes;
+	return max_u64(bytes, lost_to_transfers(p));
 }
 
 /* Returns the room for writes with what is about to return. Counting on more could use up the reserve. */
@@ -226,6 +237,14 @@ has_to_give_way(const SpaceFacts *f, const SpacePlan *p, ClaimKind kind)
 	return expected < (int64_t) p->last_bytes;
 }
 
+/* Returns true while a copy or a backup is releasing its files, and the reserve can bridge that. */
+static bool
+awaits_transfer(const SpaceFacts *f, const SpacePlan *p)
+{
+	return lost_to_transfers(p) > p->last_bytes &&
+		   p->room[ROOM_WRITES] > -(int64_t) (f->reserve / SHORT_PART);
+}
+
 /* Each claim gives way only if those before it free too little, and writes are refused only if all of them do. */
 static void
 choose_who_gives_way(const SpaceFacts *f, const SpacePlan *last, SpacePlan *p)
@@ -242,7 +261,7 @@ choose_who_gives_way(const SpaceFacts *f, const SpacePlan *last, SpacePlan *p)
 			give_way(p, kind);
 		p->returning = returning_bytes(f, last, p);
 	}
-	if (expected_room(f, p) < 0)
+	if (expected_room(f, p) < 0 && !awaits_transfer(f, p))
 		p->level = SPACE_FULL;
 }
 
@@ -357,6 +376,9 @@ space_plan(const SpaceFacts *facts, const SpacePlan *last)
 		last->backup, f->claim[CLAIM_BACKUP].bytes > 0 || (f->linked != LINKED_NONE && !p.copy.is_under_way),
 		f, &p);
 	choose_who_gives_way(f, last, &p);
+	/* Unlike a copy, a backup may go on if the shortage ends before it has obeyed. */
+	if ((p.giving_way & claim_bit(CLAIM_BACKUP)) == 0)
+		p.backup.gives_way_until_ms = 0;
 	p.log_floor = space_plan_log_floor(f, &p);
 	p.absent_most = (p.giving_way & claim_bit(CLAIM_ABSENT)) != 0 ? 0 : absent_bound(f, &p);
 	p.absent_alone = floor_without(f, &p, claims_without_log(&p) | claim_bit(CLAIM_ABSENT)) - p.log_floor;

@@ -93,7 +93,7 @@ typedef struct SpacePlan {
 	uint64_t next;
 
 	/* The facts of this plan with which the next one compares its own. */
-	uint64_t now_ms, paused_ms;
+	uint64_t now_ms, paused_ms, pause_left_ms;
 	Lsn first;
 	/* When released log was last seen to go. */
 	uint64_t released_ms;

@@ -40,7 +40,7 @@ typedef struct SimDisk {
 	bool leads;
 	/* A running flush ends at this position, or 0. Flushes and compactions write at `disk_speed`. */
 	Lsn flush_end;
-	uint64_t flush_out, disk_speed;
+	uint64_t flush_out, disk_speed, works_until_ms;
 	struct {
 		uint64_t live, dead, out;
 	} compaction;
@@ -102,7 +102,7 @@ sim_facts(const SimDisk *d)
 					 .data = d->live + d->dead,
 					 .paused_ms = d->paused_ms,
 					 .leads = d->leads,
-					 .is_freeing = d->compaction.dead > 0 || d->written - d->flushed >= FLUSH_SIZE / 4,
+					 .is_freeing = d->now_ms < d->works_until_ms || d->written - d->flushed >= FLUSH_SIZE / 4,
 					 .linked = d->copy.missing + d->backup.missing > 0 ? LINKED_ALL : LINKED_NONE };
 
 	f.is_freeing |= f.linked != LINKED_NONE;
@@ -182,6 +182,7 @@ sim_flush(SimDisk *d)
 	d->live = d->live + added - killed;
 	d->dead += killed;
 	d->flushed = d->flush_end;
+	d->works_until_ms = d->now_ms + 1000;
 	d->flush_end = d->flush_out = 0;
 }
 
@@ -221,9 +222,9 @@ sim_compact(SimDisk *d)
 
 /* Returns true once a claim has been told to give way for as long as its process needs to notice. */
 static inline bool
-sim_obeys(const SimDisk *d, ClaimKind kind, uint64_t *told_ms)
+sim_obeys(const SimDisk *d, bool is_told, uint64_t *told_ms)
 {
-	if (!sim_gives_way(d, kind))
+	if (!is_told)
 		*told_ms = 0;
 	else if (*told_ms == 0)
 		*told_ms = d->now_ms;
@@ -234,7 +235,7 @@ static inline void
 sim_trim_history(SimDisk *d)
 {
 	d->history = max_u64(d->history, d->written - min_u64(d->written, 1024 * MEGA));
-	if (sim_obeys(d, CLAIM_HISTORY, &d->history_told_ms))
+	if (sim_obeys(d, sim_gives_way(d, CLAIM_HISTORY), &d->history_told_ms))
 		d->history = sim_recall_from(d);
 	if (sim_gives_way(d, CLAIM_RECALL))
 		d->history = max_u64(d->history, d->written - min_u64(d->written, SEGMENT));
@@ -254,8 +255,11 @@ static inline void
 sim_transfer(SimDisk *d, SimTransfer *t, ClaimKind kind)
 {
 	uint64_t bytes = min_u64(t->missing, per_step(t->speed));
-	bool is_given_up =
-		sim_obeys(d, kind, &t->told_ms) && (kind == CLAIM_JOINER || t->pinned + d->dead > d->plan.last_bytes);
+	bool keeps_space = t->pinned + d->dead > d->plan.last_bytes;
+	/* When backups give way, all links go that keep space, also those of a copy. */
+	bool has_to_go =
+		(kind == CLAIM_JOINER && sim_gives_way(d, kind)) || (keeps_space && sim_gives_way(d, CLAIM_BACKUP));
+	bool is_given_up = sim_obeys(d, has_to_go, &t->told_ms);
 
 	if (t->missing == 0)
 		return;
@@ -278,6 +282,8 @@ sim_step(SimDisk *d)
 	sim_write(d);
 	sim_flush(d);
 	sim_compact(d);
+	if (d->flush_end != 0 || d->compaction.dead > 0)
+		d->works_until_ms = d->now_ms + 1000;
 	sim_trim_history(d);
 	sim_transfer(d, &d->copy, CLAIM_JOINER);
 	sim_transfer(d, &d->backup, CLAIM_BACKUP);
