@@ -69,7 +69,8 @@ $_->resize(128) for values %volume;
 subtest 'history on a tight disk' => sub {
 	my ($forwarded, $link) = (Kvd::Redis->new($follower->port), $follower->name . '>>' . $leader->name);
 	compact_all();
-	poll_until(sub { $volume{ $leader->name }->leave_free(45 * MB); figure('space.tight') }, 60, 'a tight disk');
+	my $keep_tight = sub { $volume{ $leader->name }->leave_free(44 * MB); return 1 };
+	poll_until(sub { $keep_tight->() && figure('space.tight') }, 60, 'a tight disk');
 	is($forwarded->call(qw(INCR n)), 1, 'a follower forwards a write');
 
 	my $began = Kvd::Test::now();
@@ -78,8 +79,8 @@ subtest 'history on a tight disk' => sub {
 	poll_until(sub { $redis->call(qw(GET n)) == 2 }, 60, 'the write');
 	$redis->ask(([ SET => busy => 'x' x 100_000 ]) x 15);
 	my $end = figure('log.applied');
-	poll_until(sub { figure('snapshot.floor') >= $end }, 60, 'the snapshots to be given up');
-	sleep 1; # history follows them
+	poll_until(sub { $keep_tight->() && figure('snapshot.floor') >= $end }, 60, 'the snapshots to be given up');
+	$keep_tight->() && select undef, undef, undef, 0.1 for 1 .. 10; # history follows them
 	$cluster->proxy->cut($link);
 	$cluster->proxy->set($link, hold => '-');
 	my $answer = $forwarded->answer;

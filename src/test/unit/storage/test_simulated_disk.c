@@ -165,17 +165,10 @@ no_write_is_refused_while_a_lower_claim_remains(void **state)
 	assert_true(seed_is_given() || runs_with_refusals > 0);
 }
 
-/* Returns a speed at which a transfer of the store takes one to five minutes. */
-static uint64_t
-usual_speed(const SimDisk *d)
-{
-	return (d->live + d->dead) / between(60, 300);
-}
-
 static void
-finishes(SimDisk *d, SimTransfer *t)
+finishes(SimDisk *d, SimTransfer *t, uint64_t seconds)
 {
-	sim_begin_transfer(d, t, usual_speed(d));
+	sim_begin_transfer(d, t, (d->live + d->dead) / seconds);
 	while (t->missing > 0)
 		step(d);
 	EXPECT(t->finished == 1 && d->refusals == 0, d);
@@ -184,13 +177,13 @@ finishes(SimDisk *d, SimTransfer *t)
 static void
 a_backup_finishes(SimDisk *d)
 {
-	finishes(d, &d->backup);
+	finishes(d, &d->backup, between(60, 1800));
 }
 
 static void
 a_copy_finishes(SimDisk *d)
 {
-	finishes(d, &d->copy);
+	finishes(d, &d->copy, between(60, 300));
 }
 
 static void
