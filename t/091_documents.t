@@ -55,6 +55,7 @@ sub family
 	my ($name) = @_;
 	$name =~ s/^level\.\d/level.N/;
 	$name =~ s/^(command|error)\.\w+$/$1.NAME/;
+	$name =~ s/^space\.(keeps|turn|set_aside)\.\w+$/space.$1.CLAIM/;
 	$name =~ s/^limit\..*\./limit.NAME./;
 	$name =~ s/^etcd\.call\.\w+$/etcd.call.NAME/;
 	$name =~ s/^etcd\.error\.\d+$/etcd.error.N/;

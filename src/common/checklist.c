@@ -38,7 +38,7 @@
 #define EDIT_REDIS_CONF "sudo editor REDIS_CONF  # "
 #define FIX_FILES "sudo systemctl edit kvd  # LimitNOFILE=524288, then restart it; elsewhere ulimit -n"
 #define FIX_PROCESSES "sudo systemctl edit kvd  # TasksMax=infinity and LimitNPROC=infinity, then restart it"
-#define FIX_SPACE "kvctl checkpoint --compact  # at that node, after deleting keys; or enlarge its disk"
+#define FIX_SPACE "kvctl disk  # at that node, shows what fills it; delete keys, or enlarge its disk"
 
 #define METRICS(X)                                                                                           \
 	X(AUDIT_FAILING, "audit.failing")                                                                        \
@@ -471,7 +471,7 @@ few_values_are_dead(const Checklist *c, ChecklistFinding *f)
 {
 	uint64_t dead = c->metric[M_DEAD_VALUES], all = c->metric[M_VALUE_FILES];
 
-	advise(f, "kvctl -h %s checkpoint --compact  # if you need that space now", c->address);
+	advise(f, "kvctl -h %s checkpoint --compact  # if you need that space now; see kvctl disk", c->address);
 	if (dead >= (uint64_t) MB && dead >= all / DEAD_VALUES_PART)
 		report(c, f,
 			   "%" PRIu64 " of %" PRIu64

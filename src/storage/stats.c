@@ -5,6 +5,7 @@
  */
 #include <stdio.h>
 
+#include "common/disk_report.h"
 #include "history/history_internal.h"
 #include "ipc/epoch.h"
 #include "ipc/shheap.h"
@@ -31,21 +32,24 @@ emit_space(const Out *o)
 	EMIT(o, "space.free", plan.free);
 	EMIT(o, "space.full", plan.level == SPACE_FULL);
 	EMIT(o, "space.full_since_ms", atomic_load(&kvs->space.full_since_ms));
-	EMIT(o, "space.giving_way", plan.giving_way);
 	for (ClaimKind kind = 0; kind < CLAIM_KINDS; kind++) {
 		char name[32];
 
 		(void) snprintf(name, sizeof name, "space.keeps.%s", space_claim_name(kind));
 		EMIT(o, name, plan.keeps[kind]);
+		(void) snprintf(name, sizeof name, "space.turn.%s", space_claim_name(kind));
+		if (kind < CLAIM_READER)
+			EMIT(o, name, plan.giving_way & claim_bit(kind) ? TURN_NOW : plan.next == kind ? TURN_NEXT : TURN_LATER);
 	}
 	EMIT(o, "space.level", plan.level);
 	EMIT(o, "space.needed", plan.needed);
-	EMIT(o, "space.next", plan.next);
 	EMIT(o, "space.reclaimed_bytes", atomic_load(&kvs->reclaimed_bytes));
 	EMIT(o, "space.reclaims", atomic_load(&kvs->reclaims));
 	EMIT(o, "space.refused", atomic_load(&kvs->refused));
-	EMIT(o, "space.set_aside", plan.set_aside);
+	EMIT(o, "space.set_aside.backup", plan.backup.set_aside);
+	EMIT(o, "space.set_aside.copy", plan.copy.set_aside);
 	EMIT(o, "space.tight", plan.level >= SPACE_TIGHT);
+	EMIT(o, "space.write_rate", space_write_rate());
 	return ST_OK;
 }
 

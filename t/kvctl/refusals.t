@@ -189,6 +189,7 @@ my %OPTIONS = (
 	trial => 'dump= snapshot watch: for= work-dir= source-ca= source-cert= source-key=',
 	journal => 'check keep rate= duration: prefix= yes',
 	ping => 'count=',
+	disk => 'all',
 	clients => 'user=',
 	hotkeys => 'limit=',
 	top => 'interval: once',
@@ -264,7 +265,8 @@ SKIP: {
 	my $started = run_command("$bin/kvctl", @old, 'start', @bare, '-p', keep_port());
 	is($started->{code}, 0, 'it starts with bare numbers') or diag $started->{err};
 	delete local @ENV{qw(KVD_HOST KVD_PORT)};
-	like(kvctl(@old, $_)->{err}, qr/kvd 0\.7\S*, which is older than this command/, "$_ says so") for qw(usage hotkeys);
+	like(kvctl(@old, $_)->{err}, qr/kvd 0\.7\S*, which is older than this command/, "$_ says so")
+		for qw(usage hotkeys disk);
 	is(kvctl(@old, 'restart')->{code}, 0, 'restart takes its options over');
 	is(kvctl(@old, qw(config get history_retention))->{out}, "1h\n", '... with their meaning');
 	is(kvctl(@old, 'stop')->{code}, 0, 'it stops');

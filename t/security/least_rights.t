@@ -85,6 +85,7 @@ my @commands = (
 	[ none => 'hotkeys', qr/\A\z/ ],
 	[ monitor => 'slow', qr/\A/ ],
 	[ monitor => 'stats', qr/process\.backends/ ],
+	[ monitor => 'disk', qr/other_programs/ ],
 	[ monitor => 'config', qr/max_connections/ ],
 	[ monitor => 'config get max_connections', qr/\A16384$/ ],
 	[ monitor => 'cluster', qr/leader/ ],

@@ -9,6 +9,7 @@
 #include "backend/last_hour.h"
 #include "backend/shards.h"
 #include "common/config.h"
+#include "common/disk_report.h"
 #include "common/escape.h"
 #include "common/integer.h"
 #include "http_json.h"
@@ -247,6 +248,53 @@ put_samples(Client *c, const HttpHead *h, Buf *b)
 }
 
 static Status
+take_disk_figure(void *figures, const char *name, uint64_t value)
+{
+	disk_take_figure(figures, name, value);
+	return ST_OK;
+}
+
+static Status
+put_disk_rows(Buf *b, const char *name, const DiskRow *rows, size_t n)
+{
+	KV_TRY(http_json_open(b, name, '['));
+	for (const DiskRow *row = rows; row < rows + n; row++) {
+		KV_TRY(http_json_element(b, '{'));
+		KV_TRY(http_json_text(b, "name", row->name));
+		KV_TRY(http_json_text(b, "text", row->text));
+		KV_TRY(http_json_number(b, "bytes", true, row->bytes));
+		KV_TRY(http_json_text(b, "member", row->member));
+		KV_TRY(http_json_text(b, "setting", row->setting));
+		KV_TRY(http_json_text(b, "gives_way", row->gives_way));
+		KV_TRY(http_json_close(b, '}'));
+	}
+	return http_json_close(b, ']');
+}
+
+/* If the request has the option `disk`, append what kvctl disk shows. That looks at each file of the node. */
+static Status
+put_disk(const HttpHead *h, Buf *b)
+{
+	DiskFigures figures = { 0 };
+	DiskReport r;
+	Slice value;
+
+	if (!http_option_value(h, "disk", &value))
+		return ST_OK;
+	KV_TRY(op_disk_figures(take_disk_figure, &figures));
+	disk_report(&figures, &r);
+	KV_TRY(http_json_open(b, "disk", '{'));
+	KV_TRY(http_json_text(b, "level", r.level));
+	KV_TRY(http_json_text(b, "meaning", r.meaning));
+	KV_TRY(http_json_text(b, "next", r.next));
+	KV_TRY(http_json_text(b, "writers", r.writers));
+	KV_TRY(http_json_number(b, "volume", true, r.volume));
+	KV_TRY(put_disk_rows(b, "parts", r.part, DISK_PARTS));
+	KV_TRY(put_disk_rows(b, "kept", r.keeper, r.keepers));
+	return http_json_close(b, '}');
+}
+
+static Status
 put_metric(void *arg, const char *name, uint64_t value)
 {
 	return http_json_number(arg, name, true, value);
@@ -268,6 +316,7 @@ http_status(HttpClient *k, const HttpHead *h, HttpAnswer *a)
 	KV_TRY(http_put_databases(&k->client, false, b));
 	KV_TRY(put_stored(&k->client, b));
 	KV_TRY(put_samples(&k->client, h, b));
+	KV_TRY(put_disk(h, b));
 	KV_TRY(put_latency(b));
 	KV_TRY(http_json_open(b, "figures", '{'));
 	KV_TRY(op_stats(put_metric, b));

@@ -4,6 +4,7 @@
 #include <strings.h>
 
 #include "activity/commands_clients.h"
+#include "activity/commands_disk.h"
 #include "common/checklist.h"
 #include "doctor/doctor.h"
 #include "journal/journal.h"
@@ -450,6 +451,12 @@ const Command command_table[] = {
 	{ "stats", "[PREFIX]", "print the server's metrics", "With PREFIX, only those whose names begin with it.\n",
 	  run_stats, 0, 1, NO_OPTIONS,
 	  FACTS(TO_NAMED_NODE, ONLY_READS, TXN_BESIDE, TAB_NOTHING), NAMES(1) },
+	{ "disk", "[--all]", "show what fills this node's disk, and what gives way next",
+	  "disk divides the node's volume into its parts, and lists who keeps how much log, in the order of giving way.\n"
+	  "It needs the permission --monitor. kvctl usage lists the largest prefixes and keys. See doc/sizing.md.\n"
+	  "  --all              show every node of every shard\n",
+	  run_disk, 0, 0, { FLAG("--all") },
+	  FACTS(TO_NAMED_NODE, ONLY_READS, TXN_BESIDE, TAB_NOTHING) },
 	{ "clients", "[list | kill ID | kill --user NAME]", "list or end the connections of this node",
 	  "With --monitor you see all connections, and an administrator ends any. Other users see and end their own.\n"
 	  "  list               user, address, protocol, last command, what it waits for, requests and bytes\n"

@@ -16,6 +16,8 @@
 /* ---- administration: op_admin.c */
 /* Calls `emit` once for each metric of this node. */
 KV_CHECK Status op_stats(StatsEmit emit, void *arg);
+/* Measures the data directory, and calls `emit` for each figure of common/disk_report.h. */
+KV_CHECK Status op_disk_figures(StatsEmit emit, void *arg);
 /*
  * Changes a setting permanently, and applies it. A NULL value restores the default. Returns BAD_SETTING if the change
  * is refused.

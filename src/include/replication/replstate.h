@@ -44,6 +44,11 @@ typedef struct ReplCopy {
 	uint64_t left_ms;     /* 0: not known; UINT64_MAX: it does not gain on the writes */
 } ReplCopy;
 
+/* From where on this node keeps log for a member, by each reason. 0: it keeps none for that reason. */
+typedef struct ReplKept {
+	Lsn as_absent, for_copy, as_follower;
+} ReplKept;
+
 typedef struct ReplPeer {
 	uint64_t id;
 	char name[MEMBERSHIP_NAME_MAX + 1];
@@ -59,6 +64,7 @@ typedef struct ReplPeer {
 	NodeRelease release;     /* all zero: not connected */
 	ReplPeerState state;     /* as this node sees it; positions only where this node leads */
 	Lsn sent, acked;
+	ReplKept kept;
 	uint64_t heard_ms;       /* monotonic ms of its newest message; 0 never */
 	uint64_t lag_ms;         /* age of the oldest byte it has not acknowledged; 0 none */
 	char trouble[192];       /* where it was looked for, and why there is no connection */

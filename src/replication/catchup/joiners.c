@@ -193,6 +193,14 @@ joiners_lacked_space(uint64_t id)
 	return j != NULL && j->lacked_space;
 }
 
+Lsn
+joiners_log_from(uint64_t id)
+{
+	const Joiner *j = find(id);
+
+	return j != NULL ? atomic_load(&j->from) : 0;
+}
+
 bool
 joiners_wants_tables(uint64_t id)
 {

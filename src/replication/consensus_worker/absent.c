@@ -18,6 +18,7 @@
 
 /* The entries are in the order of Raft's peers. */
 static MemberEnd ends[MEMBERSHIP_NODES_MAX];
+static ReplKept kept[MEMBERSHIP_NODES_MAX];
 
 static bool
 is_heard(const RaftPeer *p, uint64_t us)
@@ -76,11 +77,23 @@ absent_tick(uint64_t us)
 		const RaftPeer *p = &r->peer[i];
 		Lsn from = absent_needed_by(&ends[i], gather_facts(p, us));
 
+		kept[i] = (ReplKept){ .as_absent = from, .for_copy = joiners_log_from(p->id) };
 		if (from != 0)
 			absent = min_u64(absent, from);
-		if (r->role == RAFT_LEADER && is_heard(p, us))
-			followers = min_u64(followers, raft_needed_by(r, p));
+		if (r->role == RAFT_LEADER && is_heard(p, us)) {
+			kept[i].as_follower = raft_needed_by(r, p);
+			followers = min_u64(followers, kept[i].as_follower);
+		}
 	}
 	space_claim_log(CLAIM_ABSENT, absent);
 	space_claim_log(CLAIM_FOLLOWER, followers);
+}
+
+ReplKept
+absent_kept_for(uint64_t id)
+{
+	for (int i = 0; i < cons.raft.npeers; i++)
+		if (ends[i].id == id)
+			return kept[i];
+	return (ReplKept){ 0 };
 }

@@ -82,6 +82,7 @@ show_peer(const Member *m, uint64_t us, ReplPeer *out)
 	for (int i = 0; i < MEMBER_OWN_PORTS; i++)
 		out->own_port[i] = peers_own_port(m->incarnation, i);
 	peers_direct_address(m->incarnation, out->direct_address);
+	out->kept = absent_kept_for(m->incarnation);
 	out->ailments = health_problems_of(m->incarnation);
 	out->priority = standing_of(m->incarnation)->priority;
 	if (m->incarnation == cons.raft.self || out->state != REPL_DOWN)

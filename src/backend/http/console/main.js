@@ -2,6 +2,7 @@
  * main.js - which part of the page is shown, and the question that is asked each second.
  */
 import { showClients } from './clients.js';
+import { showDisk } from './disk.js';
 import { byId, setText } from './dom.js';
 import { formatSpan } from './format.js';
 import { newestSampleTime, remember } from './history.js';
@@ -35,7 +36,7 @@ let me = null;
 /** @type {Shard[]} */
 let knownShards = [];
 /** When each of these was asked for last. */
-const askedAt = { me: -Infinity, shards: -Infinity, settings: -Infinity };
+const askedAt = { me: -Infinity, shards: -Infinity, settings: -Infinity, disk: -Infinity };
 
 /** @param {string} part  of the address; somebody may have typed it, with a % that is only a % */
 function decodedPart(part) {
@@ -160,11 +161,15 @@ async function refresh() {
 	}
 	if (!byId('overview').hidden && isDue('shards'))
 		await refreshShards();
-	const status = await getStatus(newestSampleTime());
+	const status = await getStatus(newestSampleTime(), !byId('overview').hidden && isDue('disk'));
 	version = version || status.version;
 	if (version !== status.version && !document.querySelector('dialog[open]'))
 		location.reload(); /* the server has a newer page now */
 	showOverview(status, remember(status), knownShards, user);
+	if (status.disk) {
+		askedAt.disk = performance.now();
+		showDisk(status.disk);
+	}
 	showUsage(user);
 }
 

@@ -175,7 +175,7 @@ export function showLost(why) {
 /** The user may not see how the server does. The overview is shown only if no other page is of use either. */
 export function showNoPermission() {
 	delete byId('health').dataset.state;
-	for (const id of ['first', 'databases', 'backups', 'shards', 'usage', 'scope', 'charts', 'cards'])
+	for (const id of ['first', 'databases', 'backups', 'shards', 'disk', 'usage', 'scope', 'charts', 'cards'])
 		byId(id).hidden = true;
 	showHeadline('Nothing to show.');
 	setText(byId('summary'), 'The console needs the permission --monitor, or a permission for some keys. '

@@ -41,6 +41,12 @@ import { bytesOf, bytesOfBase64, percentBytes } from './bytes.js';
  */
 
 /**
+ * @typedef {{ text: string, bytes: number, member: string?, setting: string?, gives_way: string? }} DiskRow
+ * @typedef {{ level: string, meaning: string, next: string, writers: string, volume: number, parts: DiskRow[],
+ *     kept: DiskRow[] }} Disk
+ */
+
+/**
  * @typedef {object} Status  GET /v1/status
  * @property {string} version
  * @property {string} node
@@ -60,6 +66,7 @@ import { bytesOf, bytesOfBase64, percentBytes } from './bytes.js';
  * @property {DatabaseCount[] | null} other_databases
  * @property {number | null} stored_bytes
  * @property {Sample[]} samples
+ * @property {Disk} [disk]
  * @property {Record<'read' | 'write' | 'log_sync', Histogram>} latency
  * @property {Record<string, number>} figures
  */
@@ -170,7 +177,7 @@ export async function getJson(path) {
  * @param {number} after  the time of the newest sample that the page has
  * @returns {Promise<Status>}
  */
-export const getStatus = (after) => getJson(`v1/status?samples=${after}`);
+export const getStatus = (after, withDisk = false) => getJson(`v1/status?samples=${after}${withDisk ? '&disk' : ''}`);
 
 /**
  * @typedef {object} Connection  of GET /v1/clients
