@@ -65,16 +65,18 @@ say_why('a pipeline of slow reads ends with its client, but not with its input')
 $redis->call('MSET', map { ($_, $_ x 8000) } qw(a b));
 my $slow = Kvd::Redis::encoded(qw(LCS a b LEN));
 my $unread = Kvd::Redis::encoded('PING', 'x' x 100_000); # the end of the input waits behind it
+# A command counts as called when it arrives, but as a miss only when it runs.
+sub misses { return $redis->call(qw(INFO stats)) =~ /^keyspace_misses:(\d+)/m ? $1 : die 'INFO has no misses' }
 for my $end ('CLIENT KILL', 'a disconnection') {
 	my $victim = Kvd::Redis->new($node->port);
 	my $id = $victim->call(qw(CLIENT ID));
-	my $final = $end eq 'CLIENT KILL' ? $last : Kvd::Redis::encoded(qw(RANDOMKEY));
+	my $final = $end eq 'CLIENT KILL' ? $last : Kvd::Redis::encoded(qw(GET absent));
 	$victim->send_bytes(Kvd::Redis::encoded('INCR', $end) . $slow x 300 . $final . $unread);
 	poll_until(sub { $redis->call('EXISTS', $end) }, 60, 'the pipeline to begin');
+	my $misses = misses();
 	$end eq 'CLIENT KILL' ? $redis->call(qw(CLIENT KILL ID), $id) : close $victim->socket;
 	poll_until(sub { $redis->call(qw(CLIENT LIST)) !~ /\bid=$id / }, 120, 'its end');
-	ok(!$redis->call(qw(DEL done)) && $redis->call(qw(INFO commandstats)) !~ /randomkey/,
-		"its last command does not run after $end");
+	is_deeply([ misses(), $redis->call(qw(DEL done)) ], [ $misses, 0 ], "its last command does not run after $end");
 }
 {
 	my $victim = Kvd::Redis->new($node->port);

@@ -40,9 +40,7 @@ load(const char *text, mode_t mode)
 {
 	FILE *f = fopen("secret", "w");
 
-	assert_non_null(f);
-	assert_true(fputs(text, f) >= 0);
-	assert_int_equal(fclose(f), 0);
+	assert_true(f != NULL && fputs(text, f) >= 0 && fclose(f) == 0);
 	assert_int_equal(chmod("secret", mode), 0);
 	snprintf(config.peer_secret_file, sizeof config.peer_secret_file, "secret");
 	return secret_load();
