@@ -164,7 +164,7 @@ tell_what_is_next(const DiskFigures *f, Level level, DiskReport *r)
 	for (const DiskClaim *c = f->claim; c < f->claim + f->claims; c++)
 		if (c->turn == TURN_NEXT)
 			(void) snprintf(r->next, sizeof r->next,
-							"If space runs out, this node next gives up the %s. Then %s.",
+							"If space runs out, this node next gives up the %.64s. Then %.64s.",
 							words_of(c->name).text, words_of(c->name).cost);
 }
 
