@@ -106,25 +106,40 @@ queue_send(ByteQueue *q, Conn *conn)
 	return n == CONN_BROKEN || n == CONN_END ? -1 : (ssize_t) sent;
 }
 
-/* The bytes pass through the stack, so an idle connection has no room for a large request. */
+/*
+ * Appends up to RECEIVE_BYTES to `in`, and returns what conn_recv() does. The bytes pass through the stack unless `in`
+ * has room anyway, so that an idle connection needs no room for a large request.
+ */
+static ssize_t
+receive_once(Conn *conn, Buf *in)
+{
+	uint8_t bytes[RECEIVE_BYTES];
+	bool has_room = in->cap - in->len >= RECEIVE_BYTES;
+	ssize_t n = conn_recv(conn, has_room ? in->data + in->len : bytes, RECEIVE_BYTES);
+	Status st;
+
+	if (n <= 0)
+		return n;
+	if (has_room) {
+		in->len += (size_t) n;
+		return n;
+	}
+	st = buf_append(in, bytes, (size_t) n);
+	/* Wipe the bytes, because they may contain a password. */
+	secret_wipe(bytes, (size_t) n);
+	return st == ST_OK ? n : CONN_BROKEN;
+}
+
 int
 receive_available(Conn *conn, Buf *in, size_t most)
 {
-	uint8_t bytes[RECEIVE_BYTES];
 	size_t received = 0;
 	ssize_t n;
 
 	do {
-		Status st;
-
-		n = conn_recv(conn, bytes, sizeof bytes);
+		n = receive_once(conn, in);
 		if (n <= 0)
 			return n == CONN_SIGNAL ? CONN_AGAIN : (int) n;
-		st = buf_append(in, bytes, (size_t) n);
-		/* Wipe the bytes, because they may contain a password. */
-		secret_wipe(bytes, (size_t) n);
-		if (st != ST_OK)
-			return CONN_BROKEN;
 		received += (size_t) n;
 	} while (conn_pending(conn) || (n >= RECEIVE_BYTES / 2 && received < most));
 	return CONN_AGAIN;

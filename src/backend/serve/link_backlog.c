@@ -50,8 +50,11 @@ backlog_add(Backlogs *all, Backlog **owner, Buf *frames)
 {
 	Backlog *b = *owner;
 
-	if (b != NULL)
+	if (b != NULL) {
+		/* Only a backlog that grows needs the room of the frames that have left. */
+		queue_drop(&b->frames, 0);
 		return queue_take_all(&b->frames, frames);
+	}
 	b = *owner = malloc(sizeof *b);
 	if (b == NULL)
 		return status_fail(ST_OUT_OF_MEMORY, "no memory for the answer to a forwarded request");
@@ -100,7 +103,7 @@ backlogs_take(Backlogs *all, Buf *out, size_t bytes)
 
 		KV_TRY(buf_append_slice(out, frame));
 		all->share += frame.len / all->count + 1;
-		queue_drop(&b->frames, frame.len);
+		b->frames.at += frame.len;
 		if (backlog_bytes(b) > 0)
 			schedule_backlog(all, b);
 		else
