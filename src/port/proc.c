@@ -186,6 +186,18 @@ proc_trim_memory(void)
 #endif
 }
 
+/* glibc unmaps each block above one threshold when it is freed, and shortens its heap beyond the other. */
+void
+proc_keep_memory(size_t bytes)
+{
+#ifdef __GLIBC__
+	(void) mallopt(M_MMAP_THRESHOLD, (int) (bytes / 2));
+	(void) mallopt(M_TRIM_THRESHOLD, (int) bytes);
+#else
+	(void) bytes;
+#endif
+}
+
 uint64_t
 proc_address_limit(void)
 {

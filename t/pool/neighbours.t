@@ -18,7 +18,7 @@ use Kvd::Test;
 plan skip_all => 'finding the pool backend needs Linux' if $^O ne 'linux';
 my $node = pool_node('main');
 my ($other, @members) = map { member($node) } 0 .. 5;
-$other->ask([qw(SET live other)], [ 'SET', 'large', 'x' x 600_000 ]);
+$other->ask([qw(SET live other)], [ 'SET', 'large', 'x' x 5_000_000 ]);
 
 # Returns the answers as lines, and whether a backend was borrowed for them.
 sub where
@@ -29,8 +29,8 @@ sub where
 	return join ' ', (map { length > 99 ? length : $_ } @answers),
 		figure($node, 'pool.left.budget') > $before ? 'borrowed' : 'pooled';
 }
-is(where([qw(INCR once)], ([qw(GET large)]) x 2, [qw(INCR once)]), '1 600000 600000 2 borrowed',
-	'a large answer is made in a borrowed backend');
+is(where([qw(INCR once)], ([qw(GET large)]) x 2, [qw(INCR once)]), '1 5000000 5000000 2 borrowed',
+	'an answer of more than 4 MB is made in a borrowed backend');
 $other->ask([ 'SET', 'text', 'x' x 2000 ]);
 is(where([qw(LCS text text LEN)]), '2000 borrowed', '... and so is the comparison of two long strings');
 

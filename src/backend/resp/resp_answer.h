@@ -56,4 +56,7 @@ void resp_count_failure(RespClient *k, bool rejected);
 /* Appends the error for a Status to `out`, where there is no client to pass to resp_refuse(). */
 KV_CHECK Status resp_put_error(Buf *out, Status st, const char *text);
 
+/* Returns true if the client is pooled, and its answer needs a borrowed backend to grow by `more` bytes. */
+bool resp_outgrows_pool(const RespClient *k, size_t more);
+
 #endif

@@ -30,6 +30,10 @@ KV_CHECK Status node_memory_check(size_t more);
  * beside the large commands that run.
  */
 bool node_memory_has_room_for_commands(int commands);
+/* Returns the bytes that the large blocks of all backends may take together before they move to temporary files. */
+uint64_t node_memory_large_share(void);
+/* Returns true if this process could take `more` bytes in large blocks, and would still leave room for commands. */
+bool node_memory_has_room_for_blocks(size_t more);
 /*
  * Reserves those few megabytes for a transaction's body, if the node has too little memory to give them to each
  * process. Waits for them at most until until_ns. In a pool backend it does nothing.

@@ -135,5 +135,10 @@ KV_CHECK Status work_check_queued(const WorkQueued *row);
 void work_keep_queued_for(const char *user, WorkQueued **row, size_t bytes);
 /* Returns true if the pooled my_client may keep this many bytes queued, which it could send instead. */
 bool work_has_room_to_queue(size_t bytes);
+/*
+ * Returns true if a pool backend may make an answer of this size for my_client. A smaller one than WORK_MEMORY_STEP
+ * always fits, because a borrowed backend would hand all of it to the pool backend at once.
+ */
+bool work_answer_fits_pool(size_t bytes);
 
 #endif

@@ -75,6 +75,8 @@ uint64_t proc_memory_bytes(void);
 uint64_t proc_private_bytes(long pid);
 /* Give freed memory back to the system, where the C library does not do that by itself. */
 void proc_trim_memory(void);
+/* Has the C library keep up to this many freed bytes for reuse, where it would give them back to the system at once. */
+void proc_keep_memory(size_t bytes);
 /* Most address space this process may have (RLIMIT_AS); 0: no bound. */
 uint64_t proc_address_limit(void);
 /* Is somebody looking at what is written to this descriptor? */
