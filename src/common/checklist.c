@@ -65,6 +65,7 @@
 	X(OUT_OF_SERVICE, "shard.out_of_service")                                                                \
 	X(REFUSES_WRITES, "shard.refuses_writes")                                                                \
 	X(SPACE_FREE, "space.free")                                                                              \
+	X(SPACE_LEVEL, "space.level")                                                                            \
 	X(SPACE_NEEDED, "space.needed")                                                                          \
 	X(FILES_MAX, "system.files_max")                                                                         \
 	X(PROCESSES_MAX, "system.processes_max")                                                                 \
@@ -218,7 +219,7 @@ members_are_healthy(const Checklist *c, ChecklistFinding *f)
 		else if (strstr(m->trouble, "damaged") != NULL)
 			advise(f, "kvd -D NEW_DIR --restore FOLDER");
 		else if (strstr(m->trouble, "disk space") != NULL)
-			advise(f, FIX_SPACE);
+			advise(f, FIX_SPACE ". Its log says how much it needs");
 		else if (strstr(m->trouble, "clock") != NULL)
 			advise(f, FIX_CLOCK);
 		else
@@ -457,7 +458,7 @@ space_is_left(const Checklist *c, ChecklistFinding *f)
 	uint64_t left = c->metric[M_SPACE_FREE], needed = c->metric[M_SPACE_NEEDED];
 
 	advise(f, FIX_SPACE);
-	if (left / 2 < needed)
+	if (c->metric[M_SPACE_LEVEL] > 0)
 		report(c, f, "%" PRIu64 " MB are free, and writes are refused below %" PRIu64 " MB", left >> 20,
 			   needed >> 20);
 	advise(f, "kvctl -h %s config set disk_reserve 384MB", c->address);

@@ -21,11 +21,11 @@ typedef struct ClaimWords {
 
 static const ClaimWords claim_words[] = {
 	{ "recent_log", "recent log", "wal_keep", "a slow follower may have to copy tables" },
-	{ "history", "history", "history_retention", "undo and watchers reach back less far" },
+	{ "history", "log for history", "history_retention", "undo and watchers reach back less far" },
 	{ "absent", "log for an absent member", "wal_keep_max", "that member may have to copy all tables" },
 	{ "copy", "files for a joining member", "", "its copy begins again" },
 	{ "recall", "last seconds of history", "", "a failover can leave the outcome of a write unknown" },
-	{ "backup", "files for a backup or export", "", "it fails" },
+	{ "backup", "data for a backup or a tool", "", "that backup or tool has to begin again" },
 	{ "follower", "log for a lagging follower", "wal_keep_max", "that follower has to copy all tables" },
 	{ "archive", "log for an archive", "wal_keep_max", "the archive has a gap" },
 	{ "reader", "log that is being read", "", "" },
@@ -119,7 +119,7 @@ divide_volume(const uint64_t *n, DiskReport *r)
 
 	r->volume = n[DISK_VOLUME];
 	r->part[2] = take_part(&own, n[DISK_LOG], "log", "log");
-	r->part[0] = take_part(&own, n[DISK_DATA] - dead, "data", "live data");
+	r->part[0] = take_part(&own, n[DISK_DATA] - dead, "data", "keys and old versions");
 	r->part[1] = take_part(&own, dead, "dead_values", "dead values");
 	r->part[3] = take_part(&own, own, "other_files", "other files of this node");
 	r->part[4] = take_part(&others, others, "other_programs", "other programs");
@@ -157,14 +157,15 @@ list_keepers(const DiskFigures *f, const DiskClaim *c, DiskReport *r)
 static void
 tell_what_is_next(const DiskFigures *f, Level level, DiskReport *r)
 {
-	(void) snprintf(r->next, sizeof r->next, "%s",
-					level == FULL
-						? "Nothing else can give way. Delete keys, or add disk space."
-						: "Nothing else can give way, so writes are refused when their room is used up.");
+	(void) snprintf(
+		r->next, sizeof r->next, "%s",
+		level == FULL
+			? "Nothing else can give way. Add disk space, or delete keys, whose space returns a little later."
+			: "Nothing else can give way, so writes are refused when their room is used up.");
 	for (const DiskClaim *c = f->claim; c < f->claim + f->claims; c++)
 		if (c->turn == TURN_NEXT)
 			(void) snprintf(r->next, sizeof r->next,
-							"If space runs out, this node next gives up the %.64s. Then %.64s.",
+							"If space runs out, this node next gives up the %.50s. Then %.80s.",
 							words_of(c->name).text, words_of(c->name).cost);
 }
 

@@ -8,6 +8,8 @@
  * kvd, in the data directory, before it becomes the postmaster.
  */
 #include <inttypes.h>
+#include <stdio.h>
+#include <string.h>
 
 #include "common/config_disk.h"
 #include "common/elog.h"
@@ -54,17 +56,33 @@ any_setting_is_from(ConfigSource source)
 	return false;
 }
 
+static void
+name_smaller_defaults(void)
+{
+	char list[512] = "";
+
+	for (int i = 0; i < config_count(); i++) {
+		size_t len = strlen(list);
+		ConfigItem item;
+
+		config_item(i, &item);
+		if (item.source == SOURCE_VOLUME)
+			(void) snprintf(list + len, sizeof list - len, "%s%.40s is %.20s", len > 0 ? ", " : "", item.name,
+							item.value);
+	}
+	if (list[0] != '\0')
+		elog(LOG_LEVEL_LOG,
+			 "the data directory's file system has only %" PRIu64 " MB, so some defaults are smaller: %s",
+			 volume_bytes >> 20, list);
+}
+
 void
 volume_explain(void)
 {
 	ConfigItem history;
 
 	config_item(config_find("history_max_size"), &history);
-	if (any_setting_is_from(SOURCE_VOLUME))
-		elog(LOG_LEVEL_LOG,
-			 "the data directory's file system has only %" PRIu64 " MB, so some defaults are smaller: "
-			 "history_max_size is %s, and disk_reserve is %" PRId64 "MB",
-			 volume_bytes >> 20, history.value, config.disk_reserve / MB);
+	name_smaller_defaults();
 	if (any_setting_is_from(SOURCE_RAISED))
 		elog(LOG_LEVEL_LOG,
 			 "disk_reserve is raised to %" PRId64

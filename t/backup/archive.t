@@ -136,6 +136,15 @@ is($r->{err}, '', '... without a gap');
 ok(poll_until(sub { $node->kvctl('stats', 'backup')->{out} =~ /^backup.archived_ms\t\d{13}\nbackup.last_ms\t\d{13}$/m },
 	60), 'the server tells how old backup and archive are');
 
+my $running = archiver();
+for my $round (1, 2) {
+	$end = $node->client->stats->{'log.commit'};
+	$node->client->put("held-$round", 'x' x 1_000_000);
+	# Without regard to the bytes, the hold would move once a minute.
+	ok(eval { poll_until(sub { $from->() > $end }, 50) }, "log that a running archive has copied is released ($round)");
+}
+ended($running);
+
 say_why('expiry keeps the newest backup, and what it needs');
 my $list = sub { return $node->kvctl('backup', $backups->dir, '--list')->{out} };
 my $before = $list->();

@@ -63,6 +63,7 @@ subtest 'closing' => sub {
 	my %close = (
 		kvctl => sub { kvctl_at($follower, qw(clients kill), @_)->{code} == 0 },
 		HTTP => sub { Kvd::Http->new($follower->port)->ask(DELETE => "/v1/clients/$_[0]")->{code} == 200 },
+		'kvctl at the leader' => sub { kvctl_at($cluster->leader, qw(clients kill), @_)->{code} == 0 },
 		'its user at another gateway' => sub { $dashboard->call(qw(CLIENT KILL ID), @_) eq '1' },
 		'an administrator at another gateway' => sub { $boss->call(qw(CLIENT KILL ID), @_) eq '1' });
 	for my $who (sort keys %close) {
@@ -72,6 +73,11 @@ subtest 'closing' => sub {
 			60, "$who to find the connection");
 		ok(is_closed($victim), "$who closes a connection");
 	}
+	my $victim = named($there, app => 'victim');
+	my $path = '/v1/clients/' . $victim->call(qw(CLIENT ID));
+	my $code;
+	poll_until(sub { ($code = Kvd::Http->new($cluster->leader->port)->ask(DELETE => $path)->{code}) !~ /^40/ }, 60, 'the list');
+	is($code, 200, 'the leader waits for the close, also where it cannot park the asker');
 	like(($stranger->ask([ qw(CLIENT KILL ID), $id ]))[0], qr/\A-NOPERM/, 'another user does not');
 	like((named($here, other => 'x')->ask([qw(CLIENT KILL USER app)]))[0], qr/\A-NOPERM/, '... at any gateway');
 	sees($dashboard, 'dashboard worker', 'closed connections leave the list');

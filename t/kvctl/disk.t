@@ -41,7 +41,7 @@ sub page_shows
 {
 	my ($selector, $pattern) = @_;
 	SKIP: {
-		skip Kvd::Browser->missing, 2 if !$page;
+		skip(Kvd::Browser->missing, 2) if !$page;
 		$page->visit('http://localhost:' . $node->port . '/');
 		$page->shows($selector, $pattern, '... also in the console');
 		ok($page->run('document.documentElement.scrollWidth <= 360'), '... which fits a phone');
@@ -53,6 +53,7 @@ says(qr/\ADisk space is ample: .*^Writers are not slowed\.\nkvctl usage /ms, 'a 
 page_shows('#disk-level', qr/\ADisk space is ample/);
 is(join(' ', sort map {"$_->{node} $_->{name}"} grep { $_->{kind} eq 'volume' } rows('--all')),
 	'n1 ample n2 ample n3 ample', '--all shows each node');
+like($node->kvctl(qw(--format table disk --all))->{out}, qr/\A--- n1\n.*\n\n--- n2\n/s, '... under its name');
 
 $cluster->kill9($absent);
 my $name = $absent->name;

@@ -7,6 +7,7 @@
 
 #include "admin_internal.h"
 #include "common/disk_report.h"
+#include "common/integer.h"
 #include "port/fs.h"
 #include "port/fs_usage.h"
 #include "storage/kvstore.h"
@@ -69,6 +70,8 @@ op_disk_figures(StatsEmit emit, void *arg)
 
 	KV_TRY(fs_volume_size(".", &volume));
 	KV_TRY(fs_free_space(".", &free));
+	/* What the node has written meanwhile is not another program's. */
+	files = max_u64(files, fs_usage("."));
 	/* Some file systems do not tell their size. The node's own files are then all that is known. */
 	KV_TRY(emit(arg, DISK_FIGURES "volume", volume != 0 ? volume : files));
 	KV_TRY(emit(arg, DISK_FIGURES "free", volume != 0 ? free : 0));

@@ -7,6 +7,8 @@
 #include "common/integer.h"
 #include "kvstore_internal.h"
 
+#define REPEAT_MS 60000
+
 static uint64_t
 mb_for_writes(const SpacePlan *p)
 {
@@ -44,28 +46,30 @@ copy_began_at(const SpaceFacts *f)
 	return began;
 }
 
-/*
- * Warns once in each shortage, when log files that an absent member needs may go. A member that copies the tables
- * counts as absent, too, but the log for its copy stays.
- */
-static void
-tell_of_absent(const SpaceFacts *f, const SpacePlan *p)
+/* A shortage can end and return many times a minute, so a claim's loss is told only once in REPEAT_MS. */
+static bool
+is_news(const SpacePlan *p, ClaimKind kind)
 {
-	static bool has_warned;
-	/* Where the log began at the last warning. A shortage can end and return many times before any log goes. */
-	static Lsn warned_first;
-	Lsn first = max_u64(f->claim[CLAIM_ABSENT].from, f->first);
-	Lsn end = min_u64(f->flushed, copy_began_at(f)) / f->segment * f->segment;
+	static uint64_t silent_until_ms[CLAIM_KINDS];
 
-	has_warned &= gives_way(p, CLAIM_ABSENT);
-	if (has_warned || !gives_way(p, CLAIM_ABSENT) || first >= end || first == warned_first)
-		return;
-	has_warned = true;
-	warned_first = first;
-	elog(LOG_LEVEL_WARNING,
-		 "only %" PRIu64 " MB are left for writes, so this node releases the %" PRIu64
-		 " MB of log that it kept for an absent member, which may have to copy all tables",
-		 mb_for_writes(p), (end - first + MB - 1) >> 20);
+	if (!gives_way(p, kind) || p->now_ms < silent_until_ms[kind])
+		return false;
+	silent_until_ms[kind] = p->now_ms + REPEAT_MS;
+	return true;
+}
+
+/* Warns if log files below `end` may go that a claim needs. */
+static void
+tell_of_log(const SpaceFacts *f, const SpacePlan *p, ClaimKind kind, Lsn end, const char *for_whom)
+{
+	Lsn first = max_u64(f->claim[kind].from, f->first);
+
+	end = min_u64(f->flushed, end) / f->segment * f->segment;
+	if (first < end && is_news(p, kind))
+		elog(LOG_LEVEL_WARNING,
+			 "only %" PRIu64 " MB are left for writes, so this node releases the %" PRIu64
+			 " MB of log that it kept for %s",
+			 mb_for_writes(p), (end - first + MB - 1) >> 20, for_whom);
 }
 
 static void
@@ -110,7 +114,13 @@ void
 space_tell(const SpaceFacts *f, const SpacePlan *last, const SpacePlan *plan)
 {
 	tell_of_slowing(last, plan);
-	tell_of_absent(f, plan);
+	/* A member that copies the tables counts as absent, too, but the log for its copy stays. */
+	tell_of_log(f, plan, CLAIM_ABSENT, copy_began_at(f),
+				"an absent member, which may have to copy all tables");
+	tell_of_log(f, plan, CLAIM_FOLLOWER, CLAIM_NO_LOG,
+				"a lagging follower, which may have to copy all tables");
+	tell_of_log(f, plan, CLAIM_ARCHIVE, f->claim[CLAIM_ARCHIVE].from != 0 ? CLAIM_NO_LOG : 0,
+				"an archive, which may get a gap. Add disk space, or delete keys");
 	tell_of_copy(last, plan);
 	tell_of_refusals(last, plan);
 }

@@ -172,7 +172,9 @@ holds_writers_too_long(const SpaceFacts *f, const SpacePlan *last, SpacePlan *p)
 
 	p->pause_left_ms = min_u64(less(pauses, passed), PAUSE_MAX_MS);
 	p->held_ms = last->held_ms + (is_held ? min_u64(passed, pauses) : 0);
-	p->held_ms = last->copy.is_under_way ? less(p->held_ms, passed / FORGIVEN_PART) : 0;
+	p->held_ms = last->copy.is_under_way || f->now_ms < p->next_copy_until_ms
+					 ? less(p->held_ms, passed / FORGIVEN_PART)
+					 : 0;
 	if (p->held_ms < HELD_MS || !p->copy.is_under_way)
 		return false;
 	p->held_ms = 0;
@@ -190,6 +192,8 @@ give_way(SpacePlan *p, ClaimKind kind)
 	p->giving_way |= claim_bit(kind);
 	if (t != nullptr && t->is_under_way && t->gives_way_until_ms == 0)
 		t->gives_way_until_ms = p->now_ms + SPACE_RELEASE_MS;
+	if (kind == CLAIM_JOINER && t->gives_way_until_ms != 0)
+		p->next_copy_until_ms = t->gives_way_until_ms + SPACE_RELEASE_MS;
 }
 
 /* Returns the room that is lost to the copy or the backup that gives way. Both may have links to the same files. */
@@ -221,6 +225,19 @@ expected_room(const SpaceFacts *f, const SpacePlan *p)
 	return p->room[ROOM_WRITES] + (int64_t) min_u64(borrowed, f->reserve / SHORT_PART);
 }
 
+/* A member also needs the log since its tables. */
+static uint64_t
+missing_from_copy(const SpaceFacts *f)
+{
+	return f->claim[CLAIM_JOINER].bytes + less(f->written, f->claim[CLAIM_JOINER].from);
+}
+
+static bool
+is_nearly_copied(const SpaceFacts *f, const SpacePlan *p)
+{
+	return missing_from_copy(f) < p->copy.most_missing / COPY_LEFT_PART;
+}
+
 static bool
 has_to_give_way(const SpaceFacts *f, const SpacePlan *p, ClaimKind kind)
 {
@@ -232,7 +249,7 @@ has_to_give_way(const SpaceFacts *f, const SpacePlan *p, ClaimKind kind)
 		return expected < (int64_t) p->tight_bytes;
 	/* A copy that has taken nothing stays, because a full cluster may need that member to delete anything. */
 	if (kind == CLAIM_JOINER)
-		return expected < (int64_t) copy_gives_way_below(p) &&
+		return expected < (int64_t) (is_nearly_copied(f, p) ? p->last_bytes : copy_gives_way_below(p)) &&
 			   max_u64(p->copy.lost, log_kept_by(f, p, kind)) > p->last_bytes;
 	return expected < (int64_t) p->last_bytes;
 }
@@ -295,13 +312,16 @@ space_plan_rate(uint64_t unclaimed, uint64_t tight_bytes)
 static void
 plan_writers(const SpaceFacts *f, SpacePlan *p)
 {
-	const Claim *copy = &f->claim[CLAIM_JOINER], *backup = &f->claim[CLAIM_BACKUP];
+	const Claim *backup = &f->claim[CLAIM_BACKUP];
 	uint64_t room = positive(p->room[ROOM_WRITES] + (int64_t) f->claim[CLAIM_COMPACTION].bytes);
 	bool slows_for_copy = f->leads && p->copy.is_under_way && f->now_ms >= p->copy_is_too_slow_until_ms;
 	bool slows_for_backup = f->leads && backup->bytes > 0;
 
-	/* A member also needs the log since its tables, and half of the room is for its restart and that log. */
-	set_room_aside(&p->copy, slows_for_copy, copy->bytes + less(f->written, copy->from), 0.5, room);
+	/* Half of the room is for the member's restart, and the log that it needs then. */
+	set_room_aside(&p->copy, slows_for_copy, missing_from_copy(f), 0.5, room);
+	/* Fast writers would leave the next attempt as little room as the one that has given way. */
+	if (f->leads && f->now_ms < p->next_copy_until_ms && f->now_ms >= p->copy_is_too_slow_until_ms)
+		p->copy.set_aside = max_u64(p->copy.set_aside, (uint64_t) ((double) room * ASIDE_SHARE));
 	set_room_aside(&p->backup, slows_for_backup, backup->bytes, 0, room);
 	p->are_tables_pinned = f->linked == LINKED_ALL && (slows_for_copy || slows_for_backup);
 	p->set_aside = max_u64(p->copy.set_aside, p->backup.set_aside);
@@ -364,6 +384,7 @@ space_plan(const SpaceFacts *facts, const SpacePlan *last)
 					.paused_ms = f->paused_ms,
 					.first = f->first,
 					.released_ms = last->released_ms,
+					.next_copy_until_ms = last->next_copy_until_ms,
 					.copy_is_too_slow_until_ms = last->copy_is_too_slow_until_ms };
 
 	p.last_bytes = p.tight_bytes / LAST_PART + 1;

@@ -98,6 +98,8 @@ typedef struct SpacePlan {
 	/* When released log was last seen to go. */
 	uint64_t released_ms;
 	Transfer copy, backup;
+	/* Until then, room is set aside for the next attempt of a copy that has given way. */
+	uint64_t next_copy_until_ms;
 	/* For how long a copy has held the writers near their lowest rate. After too long, none slows them until then. */
 	uint64_t held_ms, copy_is_too_slow_until_ms;
 } SpacePlan;

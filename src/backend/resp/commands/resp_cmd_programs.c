@@ -11,6 +11,7 @@
 #include "backend/counters.h"
 #include "backend/password_use.h"
 #include "backend/resp.h"
+#include "backend/sleep.h"
 #include "backend/users.h"
 #include "cluster/resp_forward.h"
 #include "common/hash.h"
@@ -109,13 +110,27 @@ begin_killing(RespClient *k, const Slice *word, size_t n)
 	return ST_OK;
 }
 
-/* Marks the connections, and parks the client until their gateways have closed them. */
+/* Marks the connections, unless that is done, and says how far their gateways are. */
+static Status
+advance_kill(Killing *x, const Slice *filters, size_t n, uint64_t asker, KillProgress *progress)
+{
+	if (!x->has_marked && replstate_may_lead() && !reported_is_incomplete()) {
+		KV_TRY(resp_client_kill_reported(filters, n, asker, &x->found, &x->marks));
+		x->has_marked = true;
+	}
+	*progress = x->has_marked ? reported_kill_progress(&x->marks) : KILL_WAITS;
+	/* A former leader's client waits for the next leader, which it then asks. */
+	if (*progress == KILL_LOST && !replstate_may_lead())
+		*progress = KILL_WAITS;
+	return ST_OK;
+}
+
+/* Waits until the gateways have closed the connections. Only a client of the pool can be parked for that. */
 static Status
 kill_and_wait(RespClient *k, const Slice *word, size_t n, BehindGateways *out)
 {
-	KillProgress progress = KILL_WAITS;
+	KillProgress progress;
 	uint64_t asker;
-	Killing *x;
 
 	if (!integer_parse_u64(word[3], &asker))
 		return status_fail(ST_BAD_REQUEST, "syntax error");
@@ -123,19 +138,16 @@ kill_and_wait(RespClient *k, const Slice *word, size_t n, BehindGateways *out)
 	if (k->txn != NULL)
 		return ST_OK;
 	KV_TRY(begin_killing(k, word, n));
-	x = k->killing;
-	if (!x->has_marked && replstate_may_lead() && !reported_is_incomplete()) {
-		KV_TRY(resp_client_kill_reported(word + FIRST_FILTER, n - FIRST_FILTER, asker, &x->found, &x->marks));
-		x->has_marked = true;
+	for (;;) {
+		KV_TRY(advance_kill(k->killing, word + FIRST_FILTER, n - FIRST_FILTER, asker, &progress));
+		if (progress != KILL_WAITS || clock_mono_ns() >= k->killing->until_ns)
+			break;
+		if (k->client.pooled)
+			return client_park_for_ms(&k->client, KILL_LOOK_MS);
+		KV_TRY(client_check_wait(false));
+		clock_nap_us(KILL_LOOK_MS * 1000);
 	}
-	if (x->has_marked)
-		progress = reported_kill_progress(&x->marks);
-	/* A former leader's client waits for the next leader, which it then asks. */
-	if (progress == KILL_LOST && !replstate_may_lead())
-		progress = KILL_WAITS;
-	if (progress == KILL_WAITS && clock_mono_ns() < x->until_ns)
-		return client_park_for_ms(&k->client, KILL_LOOK_MS);
-	*out = x->found;
+	*out = k->killing->found;
 	out->is_unconfirmed = progress != KILL_DONE;
 	return ST_OK;
 }

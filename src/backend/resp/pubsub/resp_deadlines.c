@@ -7,7 +7,7 @@
 #include "common/limits.h"
 #include "storage/entry.h"
 
-#define QUEUE_BYTES_MAX ((size_t) 16 << 20)
+#define EXPIRED_BYTES_MAX ((size_t) 16 << 20)
 /* A question ends at either limit, so that it delays neither the link nor the leader's other clients. */
 #define QUESTION_BYTES 24000
 #define QUESTION_KEYS 1024
@@ -17,7 +17,7 @@ deadline_queue_add(DeadlineQueue *q, Slice name, uint64_t cursor)
 {
 	uint8_t head[12];
 
-	if (queue_bytes(&q->keys).len > QUEUE_BYTES_MAX)
+	if (queue_bytes(&q->keys).len > EXPIRED_BYTES_MAX)
 		return status_fail(ST_OUT_OF_MEMORY, "too many keys wait for their deadlines");
 	put_u64(head, cursor);
 	put_u32(head + 8, (uint32_t) name.len);

@@ -140,8 +140,10 @@ show_node(void *arg, const char *name, kv_client *node, Status st)
 	}
 	disk_report(&figures, &report);
 	if (output_is_table(out)) {
+		if (t->nodes_shown > 0)
+			terminal_printf(out->file, "\n");
 		if (name[0] != '\0')
-			terminal_printf(out->file, "%s--- %s\n", t->nodes_shown > 0 ? "\n" : "", name);
+			terminal_printf(out->file, "--- %s\n", name);
 		show_for_people(out, &report);
 	} else {
 		if (t->nodes_shown == 0)

@@ -28,6 +28,8 @@ enum { NODE, ONCE, EVERY, BACKUP_EVERY, SECRET_FILE };
 /* A round is overdue this long after the next one should have begun. */
 #define OVERDUE_NS UINT64_C(20000000000)
 #define HOLD_EVERY_NS UINT64_C(60000000000)
+/* The hold also moves when so much log has been copied, which would otherwise take room on every node's disk. */
+#define HOLD_EVERY_BYTES (UINT64_C(256) << 10)
 #define LAST_ROUND_S 30
 
 static pid_t main_process;
@@ -55,7 +57,7 @@ typedef struct Archiving {
 	bool open, troubled;
 	/* The name under which the cluster knows this archive. */
 	char name[64];
-	uint64_t held_ns;
+	uint64_t held_ns, held_at;
 } Archiving;
 
 static Status
@@ -142,7 +144,7 @@ connect_to_node(Archiving *g)
 	return code != KV_OK && strcmp(g->state.leader, address) != 0 ? connect_to(g, g->state.leader) : code;
 }
 
-/* Once a minute, asks the nodes to keep the log that is not archived yet, in case this program or a node is away. */
+/* Asks the nodes to keep the log that is not archived yet, in case this program or a node is away. */
 static void
 renew_hold(Archiving *g)
 {
@@ -150,13 +152,16 @@ renew_hold(Archiving *g)
 	Hold h;
 	int code;
 
-	if (g->held_ns != 0 && now - g->held_ns < HOLD_EVERY_NS)
+	if (g->held_ns != 0 && now - g->held_ns < HOLD_EVERY_NS &&
+		g->archive.log.now.at < g->held_at + HOLD_EVERY_BYTES)
 		return;
 	h = (Hold){ HOLD_ARCHIVE, g->archive.log.now.at, g->archive.until_ms, slice_str(g->name) };
 	code = source_tell(g->ctl, &g->state, g->uses_login, &h);
 	/* After a timeout or an unknown outcome, the next round tries again. */
-	if (code != KV_TIMEOUT && code != KV_OUTCOME_UNKNOWN)
+	if (code != KV_TIMEOUT && code != KV_OUTCOME_UNKNOWN) {
 		g->held_ns = now;
+		g->held_at = g->archive.log.now.at;
+	}
 	if (code != KV_OK && !g->troubled)
 		ctl_warn(g->ctl, status_detail());
 }

@@ -211,6 +211,43 @@ a_full_node_can_be_joined(void **state)
 	assert_false(gives_way(later(&f, first_plan(f), -MEGA, 250), CLAIM_JOINER));
 }
 
+/* Returns the plan after a copy has found ample room, has sent all but `missing` of 100 GB, and space is tight. */
+static SpacePlan
+copy_in_tight_space(SpaceFacts *f, int64_t missing)
+{
+	SpacePlan p;
+
+	*f = with_room(10 * GIGA);
+	keep_log(f, CLAIM_JOINER, 0);
+	f->claim[CLAIM_JOINER].bytes = 100 * GIGA;
+	p = first_plan(*f);
+	f->claim[CLAIM_JOINER].bytes = (uint64_t) missing;
+	return later(f, p, TIGHT / 2, 250);
+}
+
+static void
+a_copy_that_is_nearly_done_goes_on(void **state)
+{
+	SpaceFacts f;
+
+	(void) state;
+	assert_true(gives_way(copy_in_tight_space(&f, 50 * GIGA), CLAIM_JOINER));
+	assert_false(gives_way(copy_in_tight_space(&f, 10 * GIGA), CLAIM_JOINER));
+}
+
+static void
+room_is_made_for_the_next_attempt_of_a_copy(void **state)
+{
+	SpaceFacts f;
+	SpacePlan p = copy_in_tight_space(&f, 50 * GIGA);
+
+	(void) state;
+	f.claim[CLAIM_JOINER] = (Claim){ .from = CLAIM_NO_LOG };
+	p = later(&f, p, 2 * TIGHT, SPACE_RELEASE_MS + 1000);
+	assert_int_not_equal(p.write_rate, 0);
+	assert_int_equal(later(&f, p, 2 * TIGHT, SPACE_RELEASE_MS).write_rate, 0);
+}
+
 int
 main(void)
 {
@@ -223,6 +260,8 @@ main(void)
 		cmocka_unit_test(the_log_for_an_absent_member_grows_with_the_data),
 		cmocka_unit_test(it_leaves_half_of_the_room),
 		cmocka_unit_test(a_full_node_can_be_joined),
+		cmocka_unit_test(a_copy_that_is_nearly_done_goes_on),
+		cmocka_unit_test(room_is_made_for_the_next_attempt_of_a_copy),
 	};
 
 	return cmocka_run_group_tests(tests, nullptr, nullptr);
