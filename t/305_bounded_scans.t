@@ -17,6 +17,7 @@ use Kvd::Test;
 use Kvd::Proto qw(:all);
 
 $Kvd::Test::KVCTL_OPTIONS = '?timeout=50s';
+$ENV{KVD_TEST_PATHS} = 'no-extract'; # The scans have to meet the tombstones, however slow the machine is.
 # Nobody is left, no snapshot is given up because somebody else was slow.
 my $node = Kvd::Test->new('main')->init(client_timeout => '10min', snapshot_retention => '10min')->start;
 my $c = $node->client(timeout => 120);

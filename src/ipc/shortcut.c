@@ -54,6 +54,7 @@ static const struct {
 	[SHORTCUT_WARM] = { "no-warm", "saving.warm" },
 	[SHORTCUT_POOL_ROUND] = { "no-pool-round", "saving.pool_round" },
 	[SHORTCUT_LATE_ROUND] = { "no-late-round", "saving.late_round" },
+	[SHORTCUT_EXTRACT] = { "no-extract", "saving.extract" },
 };
 
 #ifdef KV_DEBUG

@@ -72,7 +72,7 @@ scan_open_sources(const Superversion *sv, const RangeView *view, TableIterOption
 		it = frozen_iter(sv, i, view);
 	}
 	if (it != NULL)
-		it = lsm_iter_through(sv->version, opt, view);
+		it = opt.uses_extracts ? lsm_iter_extracts(sv->version, opt, view) : lsm_iter_through(sv->version, opt, view);
 	if (it == NULL) {
 		while (n > 0)
 			iter_close(sources[--n]);
@@ -118,17 +118,23 @@ kvstore_scan_open(Snapshot *s, Slice start, Slice end, bool unbounded, bool reve
 				  Scan **out)
 {
 	const Superversion *sv = read_superversion();
+	const Version *v = sv->version;
+	TableIterOptions opt = { .fill_cache = fill_cache };
 
-	KV_TRY(open_scan(sv, s, start, end, unbounded, reverse, (TableIterOptions){ .fill_cache = fill_cache }, out));
+	opt.uses_extracts = fill_cache && lsm_extracts_serve(v, start, unbounded ? NULL : &end, s->at, read_settled_time(s));
+	KV_TRY(open_scan(sv, s, start, end, unbounded, reverse, opt, out));
 	if (!fill_cache || (start.len > 0 && start.data[0] == KEYSPACE_SYSTEM))
 		return ST_OK;
 	(*out)->settled = *s;
 	(*out)->settled.log_time = read_settled_time(s);
 	if ((*out)->settled.log_time < s->log_time)
 		s = &(*out)->settled;
-	(*out)->dead = (DeadWalk){ .snapshot = s, .reverse = reverse, .tables_time = sv->version->flushed_time };
-	if (sv->version->ntables[0] > 0)
-		atomic_fetch_add_explicit(&kvs->level0_seeks, sv->version->ntables[0], memory_order_relaxed);
+	(*out)->dead = (DeadWalk){ .snapshot = s, .reverse = reverse, .tables_time = v->flushed_time };
+	if (opt.uses_extracts && v->extracts_time > v->flushed_time)
+		(*out)->dead.tables_time = v->extracts_time;
+	/* An extract has saved the seeks in level 0, and a compaction of that level would drop it. */
+	if (v->ntables[0] > 0 && !opt.uses_extracts)
+		atomic_fetch_add_explicit(&kvs->level0_seeks, v->ntables[0], memory_order_relaxed);
 	return ST_OK;
 }
 

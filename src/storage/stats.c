@@ -155,6 +155,8 @@ emit_ranges(const Out *o)
 	EMIT(o, "ranges.retired", l.ranges_retired);
 	EMIT(o, "ranges.tables_dropped", l.range_tables);
 	EMIT(o, "scan.dead_keys", atomic_load(&kvs->dead_steps));
+	EMIT(o, "scan.extract_bytes", sv->version->extract_bytes);
+	EMIT(o, "scan.extract_written", l.extract_written);
 	EMIT(o, "scan.skips", atomic_load(&kvs->dead_skips));
 	return ST_OK;
 }

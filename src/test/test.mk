@@ -39,7 +39,7 @@ $(BUILD)/unit/replication/catchup/test_fetch_install: UNIT_WRAP = fetch_client_c
 $(BUILD)/unit/port/test_shm_large: UNIT_WRAP = madvise mmap
 $(BUILD)/unit/storage/wal/test_mark $(BUILD)/unit/storage/test_kept_scans: UNIT_WRAP = clock_mono_ns
 $(BUILD)/unit/storage/test_wait: UNIT_WRAP = net_signal_ready kvstore_applied clock_mono_ns proc_cpu_count
-$(BUILD)/unit/storage/test_tidy: UNIT_WRAP = clock_mono_ns
+$(BUILD)/unit/storage/test_tidy $(BUILD)/unit/storage/test_extracts: UNIT_WRAP = clock_mono_ns
 $(BUILD)/unit/postmaster/test_lock: UNIT_WRAP = clock_mono_ns child_poll
 $(BUILD)/unit/libkv/test_addresses: UNIT_WRAP = getaddrinfo freeaddrinfo
 $(BUILD)/unit/postmaster/test_pages: UNIT_WRAP = clock_mono_ns proc_shm_map_large proc_shm_unmap proc_shm_join \
@@ -386,7 +386,7 @@ SLOW_UNIT_RUNS = $(addprefix run-unit-, \
 	storage/lsm/test_ranges storage/sstable/test_damage storage/sstable/test_limits storage/sstable/test_table \
 	storage/sstable/test_values storage/test_backlog storage/test_dead_runs storage/test_estimate \
 	storage/test_kvstore storage/test_ranges storage/test_replica storage/test_sessions storage/test_tidy \
-	storage/test_touch storage/test_wait storage/wal/test_append storage/wal/test_direct storage/wal/test_gate \
+	storage/test_extracts storage/test_touch storage/test_wait storage/wal/test_append storage/wal/test_direct storage/wal/test_gate \
 	storage/wal/test_recover types/test_list)
 .PHONY: unit-quick unit-slow
 unit: CHOSEN = $(UNIT_RUNS) $(UNIT_SEEDS:%=seed-%)

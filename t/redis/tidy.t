@@ -17,6 +17,7 @@ use Kvd::Proto qw(:all);
 use Kvd::Redis;
 
 my $STEP = 10_000;
+$ENV{KVD_TEST_PATHS} = 'no-extract'; # The scans have to meet the dead keys. mass_deletion.t has the other case.
 
 # One operation for each of $n keys.
 sub write_keys

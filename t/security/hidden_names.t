@@ -21,6 +21,7 @@ use Kvd::Shards;
 use Kvd::Watch;
 
 $ENV{HOME} = test_dir(); # no ~/.kvpass
+$ENV{KVD_TEST_PATHS} = 'no-extract'; # The scans have to meet the deleted keys, however slow the machine is.
 sub user
 {
 	my ($node, @words) = @_;

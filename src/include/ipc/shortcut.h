@@ -72,6 +72,8 @@ typedef enum Shortcut {
 	SHORTCUT_POOL_ROUND,
 	/* A transaction asks for a round only if it ends without a write. */
 	SHORTCUT_LATE_ROUND,
+	/* An idle node copies the live keys of a range in which most are dead, for scans. */
+	SHORTCUT_EXTRACT,
 	SHORTCUTS
 } Shortcut;
 

@@ -123,6 +123,7 @@ typedef struct TableIterOptions {
 	bool read_ahead;     /* compaction: read in large pieces past the cache */
 	bool past_cache;     /* single blocks are read past the cache, and do not count in its figures */
 	bool skips_damage;   /* upwards: damaged blocks are left out, so what they hide may show */
+	bool uses_extracts;  /* scans: the tables are read by lsm_iter_extracts() */
 	/* Iterators over several tables, upwards: those with nothing of this version or newer may be left out. */
 	uint64_t since;
 } TableIterOptions;

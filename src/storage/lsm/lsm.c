@@ -144,7 +144,7 @@ lsm_floor_at_start(void)
 }
 
 /* ---- reading; point reads are in lsm_get.c */
-static Iter *
+Iter *
 table_iter_through(const Table *t, TableIterOptions opt, const RangeView *view)
 {
 	Iter *it = table_iter(&t->info, opt);
@@ -206,6 +206,7 @@ lsm_stats(LsmStats *out)
 		.range_entries = atomic_load(&s->range_entries),
 		.ranges_retired = atomic_load(&s->ranges_retired),
 		.relocated_bytes = atomic_load(&s->relocated_bytes),
+		.extract_written = atomic_load(&s->extract_written),
 		.level0_out = atomic_load(&s->level0_out),
 	};
 	for (int i = 0; i < LSM_LEVELS; i++) {

@@ -33,6 +33,7 @@ typedef struct LsmShared {
 	/* By level: bytes that came from shallower ones (level 0: from memory), also moved; bytes of tables written. */
 	_Atomic uint64_t level_in[LSM_LEVELS], level_written[LSM_LEVELS];
 	_Atomic uint64_t level0_out;       /* bytes of tables that left level 0 */
+	_Atomic uint64_t extract_written;  /* bytes */
 	/* The compaction under way; running_total 0: none. */
 	_Atomic uint32_t running_level, running_level0;
 	_Atomic uint64_t running_done, running_total, running_out;
@@ -68,6 +69,10 @@ typedef struct Edit {
 	Buf range_drops;           /* uint64_t[]: their versions */
 	uint64_t oldest;           /* smallest snapshot anyone may read; 0: not known */
 	uint64_t ranges_applied;   /* of the tables it adds */
+	/* For writer_install_extracts(): a new extract and its log time, or that all extracts go. */
+	Table *extract;
+	uint64_t extract_time;
+	bool drops_extracts;
 } Edit;
 
 KV_CHECK Status edit_add(Edit *e, uint32_t level, Table *t);
@@ -375,6 +380,22 @@ KV_CHECK Iter *level_iter_through(Table *const *tables, uint32_t n, TableIterOpt
 /* Is all of the table hidden by range deletions newer than anything in it? */
 bool table_hidden(const Table *t, const RangeView *view);
 
+/* The same for one table: lsm.c. */
+KV_CHECK Iter *table_iter_through(const Table *t, TableIterOptions opt, const RangeView *view);
+
+/* ---- extracts: extract.c, extract_iter.c */
+/* An extract stands for the entries below this position, and has all range deletions below it applied. */
+static inline uint64_t
+extract_position(const Table *extract)
+{
+	return extract->info.ranges_applied;
+}
+
+/* Lists the extracts of a new Version, and holds a reference on each. v->extracts has room for one more than base. */
+void version_extracts_fill(Version *v, const Version *base, const Edit *e);
+/* Returns the extract whose range has this key, or NULL. */
+const Table *extract_over(const Version *v, Slice key);
+
 /* ---- expired entries: expiry.c */
 typedef struct TableExpired {
 	uint64_t entries, bytes;
@@ -414,6 +435,8 @@ extern Writer lsm_writer;
 
 /* Make the edit the newest Version: shared heap, manifest (synced), then current. */
 KV_CHECK Status writer_install(const Edit *e);
+/* The same for an edit that changes only extracts, which the manifest does not name. */
+KV_CHECK Status writer_install_extracts(const Edit *e);
 /* A builder for the next table number, for a table of this level. */
 KV_CHECK Status writer_builder(uint32_t level, uint64_t expected_entries, TableBuilder **out);
 /* Finish it as a Table in the edit; without effect on files when it fails. */

@@ -202,7 +202,7 @@ make_ranges(const Version *base, const Edit *e, RangeSet **out)
 Status
 version_make(const Version *base, const Edit *e, Version **out)
 {
-	size_t room = e->adds.len / sizeof(EditAdd);
+	size_t room = e->adds.len / sizeof(EditAdd) + (base != NULL ? base->nextracts : 0) + (e->extract != NULL);
 	RangeSet *ranges;
 	Version *v;
 	Table **slots;
@@ -236,6 +236,10 @@ version_make(const Version *base, const Edit *e, Version **out)
 		fill_level(v, base, e, level);
 		slots += v->ntables[level];
 	}
+	v->extracts = slots;
+	if (base != NULL)
+		version_extracts_fill(v, base, e);
+	slots += v->nextracts;
 	qsort(v->numbers, v->nnumbers, sizeof *v->numbers, u64_order);
 	version_values_fill(v, base, e, (LiveValues *) (void *) slots);
 	*out = v;
@@ -306,6 +310,9 @@ version_drop(Version *v, void (*dead)(Table *t), void (*dead_values)(ValueFile *
 				dead(t);
 		}
 	}
+	for (uint32_t i = 0; i < v->nextracts; i++)
+		if (atomic_fetch_sub_explicit(&v->extracts[i]->refs, 1, memory_order_relaxed) == 1)
+			dead(v->extracts[i]);
 	range_set_drop(v->ranges);
 	for (uint32_t i = 0; i < v->nvalues; i++) {
 		ValueFile *f = v->values[i].file;

@@ -8,7 +8,7 @@
  * nothing but files that no Version names (removed here, or at the next start).
  *
  * Invariants:
- *   1. current is what the manifest says.
+ *   1. current is what the manifest says, apart from its extracts.
  *   2. Each Version but current is with the caller (published, until lsm_retire) or in `retired`: every
  *      public function that makes one gives it out.
  *   3. A table file exists as long as a Version that names it.
@@ -267,6 +267,17 @@ writer_install(const Edit *e)
 	dropped_files_record(w->current, v);
 	w->current = v;
 	tell_heap();
+	return ST_OK;
+}
+
+Status
+writer_install_extracts(const Edit *e)
+{
+	Version *v;
+
+	KV_TRY(version_make(lsm_writer.current, e, &v));
+	dropped_files_record(lsm_writer.current, v);
+	lsm_writer.current = v;
 	return ST_OK;
 }
 

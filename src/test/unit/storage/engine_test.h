@@ -28,6 +28,7 @@
 #include "ipc/logclock.h"
 #include "ipc/lwlock.h"
 #include "ipc/procslot.h"
+#include "ipc/shortcut.h"
 #include "port/clock.h"
 #include "port/fs.h"
 
@@ -69,6 +70,7 @@ prepare_engine(void)
 	config.snapshot_retention = 0;
 	config.disk_reserve = 0; /* however full this machine's disk is */
 	tidy_reads_min = UINT64_MAX; /* or a slow run would have other tables than a fast one */
+	shortcut_hook.off[SHORTCUT_EXTRACT] = true;
 	if (control_read(&control) == ST_NOT_FOUND) {
 		MUST(control_make(&control, (uint32_t) config.wal_segment_size));
 		MUST(control_write(&control));

@@ -103,4 +103,39 @@ steps_to(uint32_t key, bool reverse)
 	return figure("scan.dead_keys") - before;
 }
 
+/* A client's scan of some of the first `keys` keys gives the same entries as a scan that steps over all dead ones. */
+static inline void
+compare_scans(Snapshot *s, uint32_t keys, Prng *rng)
+{
+	uint8_t from[5], to[5];
+	uint32_t first = prng_below(rng, 2) ? 0 : (uint32_t) prng_below(rng, keys);
+	Slice start = number_key(first, from);
+	Slice end = number_key(prng_below(rng, 2) ? keys : first + (uint32_t) prng_below(rng, keys), to);
+	bool reverse = prng_below(rng, 2);
+	uint64_t limit = prng_below(rng, 2) ? 1 : keys;
+	Scan *scan[2];
+	Entry e[2];
+	Status st = ST_OK;
+
+	for (int i = 0; i < 2; i++) {
+		MUST(kvstore_scan_open(s, start, end, false, reverse, i == 0, &scan[i]));
+		scan_bound(scan[i], SCAN_KEYS_MAX, UINT32_MAX);
+	}
+	while (limit-- > 0 && st == ST_OK) {
+		st = kvstore_scan_next(scan[0], &e[0]);
+		CHECK(kvstore_scan_next(scan[1], &e[1]) == st);
+		CHECK(st == ST_NOT_FOUND || (st == ST_OK && slice_eq(e[0].key, e[1].key) &&
+									 e[0].version == e[1].version && slice_eq(e[0].value, e[1].value)));
+		if (st != ST_OK || prng_below(rng, 50) != 0)
+			continue;
+		/* What a seek passes over is not part of a run. */
+		first = key_number(e[0].key);
+		start = number_key(reverse ? first - first % 200 : first + 200, from);
+		for (int i = 0; i < 2; i++)
+			MUST(kvstore_scan_seek(scan[i], start));
+	}
+	for (int i = 0; i < 2; i++)
+		kvstore_scan_close(scan[i]);
+}
+
 #endif

@@ -113,41 +113,6 @@ child_dropped_range(void)
 #define KEYS 3000
 #define SNAPSHOTS 8
 
-/* Both scans give the same entries, up to `limit` of them. */
-static void
-compare_scans(Snapshot *s, Prng *rng)
-{
-	uint8_t from[5], to[5];
-	uint32_t first = prng_below(rng, 2) ? 0 : (uint32_t) prng_below(rng, KEYS);
-	Slice start = number_key(first, from);
-	Slice end = number_key(prng_below(rng, 2) ? KEYS : first + (uint32_t) prng_below(rng, KEYS), to);
-	bool reverse = prng_below(rng, 2);
-	uint64_t limit = prng_below(rng, 2) ? 1 : KEYS;
-	Scan *scan[2];
-	Entry e[2];
-	Status st = ST_OK;
-
-	for (int i = 0; i < 2; i++) {
-		MUST(kvstore_scan_open(s, start, end, false, reverse, i == 0, &scan[i]));
-		scan_bound(scan[i], SCAN_KEYS_MAX, UINT32_MAX);
-	}
-	while (limit-- > 0 && st == ST_OK) {
-		st = kvstore_scan_next(scan[0], &e[0]);
-		CHECK(kvstore_scan_next(scan[1], &e[1]) == st);
-		CHECK(st == ST_NOT_FOUND ||
-			  (st == ST_OK && slice_eq(e[0].key, e[1].key) && e[0].version == e[1].version));
-		if (st != ST_OK || prng_below(rng, 50) != 0)
-			continue;
-		/* What a seek passes over is not part of a run. */
-		first = key_number(e[0].key);
-		start = number_key(reverse ? first - first % 200 : first + 200, from);
-		for (int i = 0; i < 2; i++)
-			MUST(kvstore_scan_seek(scan[i], start));
-	}
-	for (int i = 0; i < 2; i++)
-		kvstore_scan_close(scan[i]);
-}
-
 static void
 change_something(Prng *rng)
 {
@@ -189,14 +154,14 @@ child_random(void)
 		change_something(&rng);
 		kvstore_begin_read(&s, 0);
 		past[round % SNAPSHOTS] = s;
-		compare_scans(&s, &rng);
+		compare_scans(&s, KEYS, &rng);
 		kvstore_end_read();
 		/* A client may name a position within a record. */
 		MUST(kvstore_begin_read_at(
 			&s, 0, prng_below(&rng, 8) != 0 && old->at != 0 ? old->at : s.at - prng_below(&rng, 17)));
 		if (s.at == old->at)
 			s.log_time = old->log_time;
-		compare_scans(&s, &rng);
+		compare_scans(&s, KEYS, &rng);
 		kvstore_end_read();
 	}
 	CHECK(figure("scan.skips") > 3000);

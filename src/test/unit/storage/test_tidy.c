@@ -2,37 +2,13 @@
  * test_tidy.c - compactions that reads and expiry cause, and when there must be none. The clock is the test's, and the
  * tests count entries and files.
  */
-#include "queue_test.h"
+#include "idle_test.h"
 
 #include <fcntl.h>
 #include <glob.h>
 
 #define RETENTION_S 60
 #define KEYS 40000
-
-static uint64_t ahead_ns;
-
-uint64_t __real_clock_mono_ns(void);
-uint64_t __wrap_clock_mono_ns(void);
-
-uint64_t
-__wrap_clock_mono_ns(void)
-{
-	return __real_clock_mono_ns() + ahead_ns;
-}
-
-/* The background processes work for so long. No client writes. */
-static void
-pass_seconds(int seconds)
-{
-	uint32_t ignored;
-
-	for (int i = 0; i < seconds; i++) {
-		ahead_ns += UINT64_C(1000000000);
-		MUST(kvstore_walwriter_step(&ignored));
-		run_compactor();
-	}
-}
 
 static void
 start(void)
@@ -42,27 +18,6 @@ start(void)
 	start_engine();
 	tidy_reads_min = reads_min; /* the other tests of the engine turn it off */
 	config.snapshot_retention = RETENTION_S * INT64_C(1000);
-}
-
-static void
-flush(void)
-{
-	ask_for_flush();
-	run_compactor();
-}
-
-static EntrySum
-stored(void)
-{
-	uint8_t first[5], last[5];
-	EntrySum sum;
-	uint32_t cuts;
-	Snapshot s;
-
-	kvstore_begin_read(&s, 0);
-	MUST(kvstore_estimate(number_key(0, first), number_key(NO_KEY, last), false, &sum, &cuts));
-	kvstore_end_read();
-	return sum;
 }
 
 static uint64_t
