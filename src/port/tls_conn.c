@@ -22,6 +22,7 @@
 #include <stdlib.h>
 #include <string.h>
 
+#include "common/integer.h"
 #include "common/kv_assert.h"
 #include "port/clock.h"
 #include "port/net.h"
@@ -341,6 +342,35 @@ tls_recv(Conn *c, void *out, size_t len)
 	return n;
 }
 
+static bool
+encrypt_piece(Tls *t, const void *data, size_t len)
+{
+	size_t n = 0;
+
+	if (len == 0)
+		return true;
+	forget_errors();
+	if (SSL_write_ex(t->ssl, data, len, &n) != 1)
+		return false;
+	t->owed += n;
+	return true;
+}
+
+/*
+ * Copies the first pieces to `record` as long as they fit whole, and returns their number. Each record costs both ends
+ * more than copying that much, and a message between nodes is often a short head and a few log records.
+ */
+static int
+join_pieces(const struct iovec *iov, int count, uint8_t record[RECORD_BYTES], size_t *len)
+{
+	int i = 0;
+
+	for (*len = 0; i < count && iov[i].iov_len <= RECORD_BYTES - *len; *len += iov[i++].iov_len)
+		if (iov[i].iov_len > 0)
+			memcpy(record + *len, iov[i].iov_base, iov[i].iov_len);
+	return i;
+}
+
 /*
  * Encrypts up to CHUNK_BYTES of the caller's data into t->out, and counts them in t->owed. Returns false if OpenSSL
  * fails.
@@ -348,18 +378,19 @@ tls_recv(Conn *c, void *out, size_t len)
 static bool
 encrypt(Tls *t, const struct iovec *iov, int count)
 {
-	for (int i = 0; i < count && t->owed < CHUNK_BYTES; i++) {
-		size_t len = iov[i].iov_len, n = 0;
+	int i = 0;
 
-		if (len > CHUNK_BYTES - t->owed)
-			len = CHUNK_BYTES - t->owed;
-		if (len == 0)
-			continue;
-		forget_errors();
-		if (SSL_write_ex(t->ssl, iov[i].iov_base, len, &n) != 1)
+	if (count > 1) {
+		uint8_t record[RECORD_BYTES];
+		size_t len;
+
+		i = join_pieces(iov, count, record, &len);
+		if (!encrypt_piece(t, record, len))
 			return false;
-		t->owed += n;
 	}
+	for (; i < count && t->owed < CHUNK_BYTES; i++)
+		if (!encrypt_piece(t, iov[i].iov_base, min_u64(iov[i].iov_len, CHUNK_BYTES - t->owed)))
+			return false;
 	return true;
 }
 

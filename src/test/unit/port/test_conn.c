@@ -337,6 +337,35 @@ test_turns(void **state)
 	assert_true(full > 0);
 }
 
+/* Short pieces share one TLS record, and pieces of any sizes arrive in their order. */
+static void
+test_pieces(void **state)
+{
+	static const size_t sizes[][3] = {
+		{ 40, 900, 40 }, { 40, 16344, 1 }, { 16385, 0, 5 }, { 40, 70000, 40 }
+	};
+	static uint8_t out[80000], in[sizeof out];
+
+	(void) state;
+	make_pair(false);
+	for (size_t i = 0; i < sizeof out; i++)
+		out[i] = byte_at(i);
+	for (size_t k = 0; k < sizeof sizes / sizeof *sizes; k++) {
+		const size_t *len = sizes[k];
+		struct iovec iov[] = { { out, len[0] }, { out + len[0], len[1] }, { out + len[0] + len[1], len[2] } };
+		ssize_t sent = conn_sendv(&a, iov, 3), got = 0;
+
+		assert_in_range(sent, 1, len[0] + len[1] + len[2]);
+		/* A record of TLS 1.3 adds 22 bytes. */
+		if (k == 0)
+			assert_int_equal(recv(b.fd, in, sizeof in, MSG_PEEK), sent + (encrypted ? 22 : 0));
+		for (ssize_t n; (n = conn_recv(&b, in + got, sizeof in - (size_t) got)) > 0;)
+			got += n;
+		assert_int_equal(got, sent);
+		assert_memory_equal(in, out, (size_t) sent);
+	}
+}
+
 /* From now on b uses another key, and asks the same of a: which then has something to send that nobody gave it. */
 static void
 ask_for_new_keys(void)
@@ -423,6 +452,7 @@ main(void)
 		cmocka_unit_test_teardown(test_stop_reading, close_pair),
 		cmocka_unit_test_teardown(test_full, close_pair),
 		cmocka_unit_test_teardown(test_turns, close_pair),
+		cmocka_unit_test_teardown(test_pieces, close_pair),
 		cmocka_unit_test_teardown(test_sealed, close_pair),
 		cmocka_unit_test_teardown(test_many_new_keys, close_pair),
 	};
