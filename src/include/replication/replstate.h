@@ -99,6 +99,7 @@ typedef struct ReplView {
 } ReplView;
 
 void replstate_publish(const ReplView *v);
+/* Only the first out->n entries of out->peer are filled in. */
 void replstate_view(ReplView *out);
 /* Client address of the leader, "" if there is none or it is not known. */
 void replstate_leader_address(char out[MEMBERSHIP_ADDRESS_MAX + 1]);

@@ -20,6 +20,8 @@
 #include "replstate_internal.h"
 
 _Static_assert(sizeof(ReplView) == REPL_VIEW_WORDS * sizeof(uint64_t), "a view is copied in whole words");
+_Static_assert(offsetof(ReplView, peer) % sizeof(uint64_t) == 0 && sizeof(ReplPeer) % sizeof(uint64_t) == 0,
+			   "its members are copied in whole words, too");
 
 ReplShared *repl_sh;
 
@@ -57,9 +59,22 @@ replstate_publish(const ReplView *v)
 	atomic_store_explicit(&repl_sh->view_seq, seq + 1, memory_order_release);
 }
 
+/* Copies the bytes of a published view between two offsets. */
+static void
+copy_view(ReplView *out, const _Atomic uint64_t *view, size_t begin, size_t end)
+{
+	for (size_t at = begin; at < end; at += sizeof *view) {
+		uint64_t word = atomic_load_explicit(&view[at / sizeof *view], memory_order_relaxed);
+
+		memcpy((char *) out + at, &word, sizeof word);
+	}
+}
+
+/* Forwarding asks for the view all the time, and with three nodes four fifths of it are unused entries of `peer`. */
 void
 replstate_view(ReplView *out)
 {
+	const size_t peers = offsetof(ReplView, peer);
 	uint64_t seq;
 
 	do {
@@ -67,11 +82,10 @@ replstate_view(ReplView *out)
 
 		seq = atomic_load_explicit(&repl_sh->view_seq, memory_order_acquire);
 		from = repl_sh->view[seq & 1];
-		for (size_t i = 0; i < REPL_VIEW_WORDS; i++) {
-			uint64_t word = atomic_load_explicit(&from[i], memory_order_relaxed);
-
-			memcpy((char *) out + i * sizeof word, &word, sizeof word);
-		}
+		/* Even in a view that is being overwritten, `n` is a number that was published, so it is within bounds. */
+		copy_view(out, from, 0, peers);
+		copy_view(out, from, peers, peers + (size_t) out->n * sizeof *out->peer);
+		copy_view(out, from, peers + sizeof out->peer, sizeof *out);
 		atomic_thread_fence(memory_order_acquire);
 	} while (atomic_load_explicit(&repl_sh->view_seq, memory_order_relaxed) != seq);
 }
@@ -124,7 +138,8 @@ ailment_text(Ailments a)
 	if ((a & AILS_NO_COPY) != 0)
 		return "has too little disk space for the leader's tables, even without its own";
 	if ((a & AILS_NEEDS_ORDER) != 0)
-		return "lacks the disk space for a second copy, and keeps its old data: add space, or discard it with "
+		return "lacks the disk space for a second copy, and keeps its old data: add space, or discard it "
+			   "with "
 			   "kvctl cluster repair";
 	if ((a & AILS_NO_SECOND_COPY) != 0)
 		return "lacks the disk space for a second copy, and keeps its data until a majority and two other "

@@ -91,7 +91,7 @@ fill(ReplView *v, uint64_t i)
 	memset(v, 0, sizeof *v);
 	v->term = v->commit = v->elections = v->hash = i;
 	v->election_ms = ELECTION_MS;
-	v->n = MEMBERSHIP_NODES_MAX;
+	v->n = (int) (i % (MEMBERSHIP_NODES_MAX + 1));
 	for (int k = 0; k < v->n; k++) {
 		v->peer[k].id = i + (uint64_t) k;
 		v->peer[k].acked = i;
@@ -126,6 +126,7 @@ read_many(void)
 		if (got.term == 0)
 			continue;
 		fill(&want, got.term);
+		memset(got.peer + got.n, 0, (size_t) (MEMBERSHIP_NODES_MAX - got.n) * sizeof *got.peer);
 		if (memcmp(&got, &want, sizeof got) != 0 || got.term < last)
 			return 1;
 		last = got.term;
@@ -222,7 +223,8 @@ no_time_replaces_a_round(void **state)
 	publish_leader(1);
 	replstate_set_heard(clock_mono_ns() + UINT64_C(60000000000), 0); /* as if the clock stood still */
 	assert_true(replstate_may_lead());
-	assert_false(replstate_reads_at_once(wal_generation()) || replstate_reads_alone(wal_generation(), &index));
+	assert_false(replstate_reads_at_once(wal_generation()) ||
+				 replstate_reads_alone(wal_generation(), &index));
 	assert_int_equal(replstate_read_barrier(20), ST_TIMEOUT); /* sooner than the election timeout */
 	assert_true(replstate_reads_wanted(&ticket));
 }
