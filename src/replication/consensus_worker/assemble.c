@@ -198,7 +198,7 @@ assemble_feed(void)
 	 */
 	if (cons.truncating || cons.raft.fetching || (fetch_active() && !cons.repairing))
 		return;
-	while (in.begun && feed_once())
+	while (in.begun && in.fed < in.buf.len && feed_once())
 		if (cons.truncating)
 			return;
 	if (!in.begun)
