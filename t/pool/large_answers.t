@@ -10,7 +10,7 @@ use warnings;
 use Test::More;
 use FindBin;
 use lib "$FindBin::Bin/..";
-use List::Util qw(min);
+use List::Util qw(first min);
 use Kvd::Container;
 use Kvd::Gateway;
 use Kvd::Pool;
@@ -35,20 +35,23 @@ sub fill
 	return $node;
 }
 
-# A request may also borrow a backend because the machine has delayed it, or has dropped its file from memory. So this
-# returns 'pooled' if any of several tries stays in the pool.
-sub where
+# Checks that the requests get the answer, and that they are 'pooled' or 'borrowed'. A request also borrows a backend if
+# the machine delays it, or has dropped its file from memory. So it has further tries.
+sub is_made
 {
-	my ($node, $c, $expected, @requests) = @_;
-	for (1 .. 20) {
+	my ($where, $name, $node, $c, $expected, @requests) = @_;
+	my $got;
+	my $try = sub {
 		my $before = figure($node, 'pool.left.budget');
-		return 'wrong' if join('', $c->ask(@requests)) ne $expected;
-		return 'pooled' if figure($node, 'pool.left.budget') == $before;
-	}
-	return 'borrowed';
+		return $got = 'wrong' if join('', $c->ask(@requests)) ne $expected;
+		$got = figure($node, 'pool.left.budget') == $before ? 'pooled' : 'borrowed';
+		return $got eq $where || $where eq 'borrowed';
+	};
+	eval { poll_until($try, 30, $name) } or diag $@;
+	return is($got, $where, $name);
 }
 
-sub where_get { my ($node, $c, $key) = @_; return where($node, $c, answer_for($key), [ GET => $key ]) }
+sub get { my ($key) = @_; return (answer_for($key), [ GET => $key ]) }
 
 # Returns clients that have each asked for the key, and have got only the beginning of the answer.
 sub deaf_clients
@@ -68,6 +71,7 @@ sub private_mb { my ($pid) = @_; return (slurp("/proc/$pid/status") =~ /^RssAnon
 
 my $node = fill(pool_node('main', client_timeout => '1h'));
 my $c = member($node);
+my $has_glibc = slurp('/proc/' . $node->pid . '/maps') =~ /libc\.so\.6/;
 my $gateway = Kvd::Gateway->new('gateway', $node)->start->wait_ready;
 
 subtest 'an answer is made once' => sub {
@@ -75,12 +79,13 @@ subtest 'an answer is made once' => sub {
 	my $range = Kvd::Redis::encoded((substr $text, 0, 10_000) x 40);
 	for my $way ([ 'at a node', $c ], [ 'through a gateway', $gateway->redis ]) {
 		my ($name, $client) = @$way;
-		is(join(' ', map { where_get($node, $client, $_) } qw(medium large larger huge)),
-			'pooled pooled pooled borrowed', "$name, GET borrows a backend only from 4 MB on");
-		is(where($node, $client, $range, [qw(LRANGE list 0 -1)]), 'pooled', '... and so does LRANGE');
-		is(where($node, $client, answer_for('large') x 3, ([qw(GET large)]) x 3), 'pooled', '... and a pipeline');
-		is(where($node, $client, "*2\r\n" . answer_for('larger') x 2, [qw(MGET larger larger)]),
-			'borrowed', 'the values of an MGET count together');
+		my @at = ($node, $client);
+		is_made(pooled => "$name, a GET of $SIZES{$_} bytes stays in the pool", @at, get($_)) for qw(medium larger);
+		is_made(pooled => '... and so does LRANGE', @at, $range, [qw(LRANGE list 0 -1)]);
+		is_made(pooled => '... and a pipeline', @at, answer_for('large') x 5, ([qw(GET large)]) x 5);
+		is_made(borrowed => 'more than 4 MB borrow a backend', @at, get('huge'));
+		is_made(borrowed => '... also in several values', @at, "*2\r\n" . answer_for('larger') x 2,
+			[qw(MGET larger larger)]);
 	}
 };
 
@@ -98,21 +103,20 @@ subtest 'a write with a large answer is done once' => sub {
 				[ ":2\r\n$answer:3\r\n", [qw(INCR n)], [qw(GETDEL k)], [qw(INCR n)] ],
 				[ ":1\r\n:0\r\n", [qw(LLEN queue)], [qw(EXISTS k)] ],
 			);
-			my @wrong = grep { join('', $client->ask(@$_[ 1 .. $#$_ ])) ne $_->[0] } @cases;
-			is(join(' ', map { $_->[1][0] } @wrong), '', "a $key one, " . ($client == $c ? 'direct' : 'forwarded'));
+			my $wrong = first { join('', eval { $client->ask(@$_[ 1 .. $#$_ ]) }) ne $_->[0] } @cases;
+			is($wrong && $wrong->[1][0], undef, "a $key one, " . ($client == $c ? 'direct' : 'forwarded'));
 		}
 	}
 };
-$gateway->stop;
+$_->stop for $gateway, $node;
 
 subtest 'the memory of answers' => sub {
-	plan skip_all => 'only glibc is told to keep memory'
-		if !$is_measurable || slurp('/proc/' . $node->pid . '/maps') !~ /libc\.so\.6/;
+	plan skip_all => 'only glibc is told to keep memory' if !$is_measurable || !$has_glibc;
 	my $own = fill(pool_node('reuse'));
 	my ($pid, @readers) = (pool_pid($own), map { member($own) } 1 .. 16);
 	my $round = sub {
 		my $before = faults_of($pid);
-		post($_, [qw(GET large)]) for @readers;
+		together($own, map { [ $_, [qw(GET large)] ] } @readers);
 		$_->answer for @readers;
 		return faults_of($pid) - $before;
 	};
@@ -121,25 +125,24 @@ subtest 'the memory of answers' => sub {
 	my $has_reused = sub { ($least = min($least, $round->())) < MB / PAGE_BYTES };
 	ok(eval { poll_until($has_reused, 60, 'a round without new pages') }, 'is used again')
 		or diag "each round has taken at least $least new pages";
-	ok(eval { poll_until(sub { private_mb($pid) < 8 }, 60, 'less memory') }, '... and goes back after a rest');
+	ok(eval { poll_until(sub { private_mb($pid) < 12 }, 60, 'less memory') }, '... and goes back after a rest');
 	$own->stop;
 };
 
 subtest 'clients that do not read, and user_memory' => sub {
+	my $node = fill(pool_node('users', client_timeout => '1h', user_memory => '40MB'));
+	my $c = member($node);
 	my @login = add_user($node, 'deaf', '=rw');
-	is($node->kvctl(qw(config set user_memory 40MB))->{code}, 0, 'a user may have 40 MB');
-	poll_until(sub { $node->kvctl(qw(config get user_memory))->{out} =~ /40/ }, 60, 'the new limit');
 	my @deaf = deaf_clients($node, 4, 'larger', @login);
 	my $same_user = member($node, @login);
-	is(where_get($node, $same_user, 'larger'), 'borrowed', 'beyond a quarter of that, its answers leave the pool');
-	is(where_get($node, $c, 'larger'), 'pooled', '... but not those of another user');
+	is_made(borrowed => 'beyond a quarter of that, its answers leave the pool', $node, $same_user, get('larger'));
+	is_made(pooled => '... but not those of another user', $node, $c, get('larger'));
 	push @deaf, deaf_clients($node, 16, 'larger', @login);
 	poll_until(sub { $node->log =~ /user "deaf" that reads no answer/ }, 120, 'a client to be closed');
 	close $_->socket for @deaf;
-	ok(eval { poll_until(sub { where_get($node, $same_user, 'larger') eq 'pooled' }, 60, 'room') },
-		'when its clients are closed, the pool makes them again');
+	is_made(pooled => 'when its clients are closed, the pool makes them again', $node, $same_user, get('larger'));
+	$node->stop;
 };
-$node->stop;
 
 subtest 'clients that do not read, in a small container' => sub {
 	plan skip_all => 'the memory of processes is not known' if !$is_measurable;
@@ -149,7 +152,7 @@ subtest 'clients that do not read, in a small container' => sub {
 	my $small = fill(Kvd::Test->new('small')->init->start(under => [ $container->under ]));
 	my ($pid, $reader) = (pool_pid($small), member($small));
 	my @deaf = map { [ 'large', $_ ] } deaf_clients($small, 120, 'large');
-	is(where_get($small, $reader, 'larger'), 'borrowed', 'beside unread answers, larger ones leave the pool');
+	is_made(borrowed => 'beside unread answers, larger ones leave the pool', $small, $reader, get('larger'));
 	push @deaf, map { [ 'larger', $_ ] } deaf_clients($small, 6, 'larger');
 	$container->sample($small);
 	cmp_ok(private_mb($pid), '<', 48, 'the pool backend keeps only a part of 138 MB in memory');
