@@ -54,6 +54,16 @@ sub signature_at
 	return substr Kvd::GatewayLink->new($node->port)->log_in(boss => $password), 1, 32;
 }
 
+subtest 'the tables of a held node' => sub {
+	my $node = upgrade(with_old(sub { new_node('tables') }), hold => 1);
+	is(call($node, qw(HSET h), map { ("field$_", 'v' x 35) } 1 .. 60), 60, 'a hash has its head in a value file');
+	$node->client->checkpoint;
+	is_deeply(call($node, qw(SCAN 0 TYPE hash)), [ 0, ['h'] ], 'SCAN finds its type there');
+	$node->stop;
+	is(eval { call(with_old(sub { $node->start }), qw(HLEN h)) }, 60, '0.7 reads it') or return;
+	$node->stop;
+};
+
 subtest 'a held node' => sub {
 	my $node = with_old(sub { new_node('held') });
 	my $password = must($node, qw(user add boss --admin));

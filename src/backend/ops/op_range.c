@@ -412,7 +412,9 @@ visit_collection(Client *c, const Walk *w, Entry *e, ScanVisit visit, void *arg,
 {
 	bool heads = w->sieve.range->heads;
 
-	if (heads)
+	if (heads && w->sieve.range->only_types && e->value.data == NULL && e->head_type != 0)
+		e->value = slice_of(&e->head_type, 1);
+	else if (heads)
 		KV_TRY(kvstore_complete_head(e));
 	else
 		e->value = slice_of(NULL, 0);

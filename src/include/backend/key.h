@@ -113,6 +113,8 @@ typedef struct KeyRange {
 	bool own;
 	/* True if a collection has its head as its value, also in a walk for keys only. */
 	bool heads;
+	/* With `heads`: only the first byte of a head is needed, which is the type. The value may then end after it. */
+	bool only_types;
 	/* True if the scan is not audited, because the caller sees to that (audit_keys.h). */
 	bool skips_audit;
 	/* If this is set and the range spans several hash slots, only first_slot to last_slot are visited. */

@@ -94,6 +94,7 @@ typedef struct Entry {
 	uint64_t expire_ms; /* log time at which it is gone; 0 = never */
 	EntryKind kind;
 	bool typed;            /* the value is the head of a collection (types/collection.h); never a tombstone */
+	uint8_t head_type;     /* only of a head that a read has left out (data NULL): its type, or 0 if that is unknown */
 	bool has_attributes;   /* never a tombstone */
 	Attributes attributes; /* undefined without has_attributes: use the functions below */
 } Entry;

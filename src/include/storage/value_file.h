@@ -41,11 +41,15 @@ value_ref_eq(const ValueRef *a, const ValueRef *b)
 	return a->file_id == b->file_id && a->offset == b->offset && a->at == b->at;
 }
 
-#define VALUE_REF_MAX (8 + 10 + 5 + 5)
+#define VALUE_REF_MAX (8 + 10 + 5 + 5 + 1)
 /* Gives the bytes used. */
 size_t value_ref_encode(const ValueRef *ref, uint8_t out[VALUE_REF_MAX]);
-/* False: malformed, or no reference that value_ref_encode() makes. */
+/* The same for the head of a collection. Its type, which is not 0, is added, so that a scan need not read the head. */
+size_t value_ref_encode_head(const ValueRef *ref, uint8_t type, uint8_t out[VALUE_REF_MAX]);
+/* False: malformed, or no reference that these functions make. */
 KV_CHECK bool value_ref_decode(Slice in, ValueRef *out);
+/* The same, and sets *type to the head's type, or to 0 if the reference has none. */
+KV_CHECK bool value_ref_decode_head(Slice in, ValueRef *out, uint8_t *type);
 
 /* ---- what a table refers to in one value file */
 typedef struct ValueShare {

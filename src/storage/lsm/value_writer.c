@@ -12,6 +12,13 @@
 #include "port/proc.h"
 
 uint64_t value_file_bytes = VALUE_FILE_BYTES;
+static bool stores_head_types;
+
+void
+lsm_store_head_types(bool is_allowed)
+{
+	stores_head_types = is_allowed;
+}
 
 static Status
 open_file(ValueWriter *w)
@@ -68,7 +75,10 @@ value_writer_put(ValueWriter *w, Entry *e)
 	if (w->builder == NULL)
 		KV_TRY(open_file(w));
 	KV_TRY(value_builder_add(w->builder, e->value, &ref));
-	w->ref_len = value_ref_encode(&ref, w->ref);
+	if (stores_head_types && e->typed && e->value.data[0] != 0)
+		w->ref_len = value_ref_encode_head(&ref, e->value.data[0], w->ref);
+	else
+		w->ref_len = value_ref_encode(&ref, w->ref);
 	value_writer_again(w, e);
 	return value_builder_bytes(w->builder) >= most ? finish_file(w) : ST_OK;
 }

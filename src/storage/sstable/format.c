@@ -47,6 +47,7 @@ footer_check(const uint8_t in[FOOTER_BYTES], const FooterKind *k, const char *pa
 }
 
 static const FooterKind table_footer = { "table", TABLE_MAGIC, TABLE_FORMAT_OLDEST, TABLE_FORMAT_VERSION };
+static const FooterKind attributes_footer = { "table", TABLE_MAGIC, TABLE_FORMAT_OLDEST, TABLE_FORMAT_ATTRIBUTES };
 static const FooterKind plain_footer = { "table", TABLE_MAGIC, TABLE_FORMAT_OLDEST, TABLE_FORMAT_PLAIN };
 
 void
@@ -59,7 +60,7 @@ footer_encode(const Footer *f, uint8_t out[FOOTER_BYTES])
 	put_u32(out + 20, f->index_height);
 	put_u64(out + 24, f->props_offset);
 	put_u32(out + 32, f->props_size);
-	footer_seal(out, f->attributes ? &table_footer : &plain_footer);
+	footer_seal(out, f->head_types ? &table_footer : f->attributes ? &attributes_footer : &plain_footer);
 }
 
 Status
@@ -73,6 +74,7 @@ footer_decode(const uint8_t in[FOOTER_BYTES], const char *path, Footer *f)
 	f->props_offset = get_u64(in + 24);
 	f->props_size = get_u32(in + 32);
 	f->attributes = get_u32(in + 48) > TABLE_FORMAT_PLAIN;
+	f->head_types = get_u32(in + 48) > TABLE_FORMAT_ATTRIBUTES;
 	return ST_OK;
 }
 

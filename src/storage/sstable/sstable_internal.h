@@ -17,7 +17,8 @@
 
 /* ---- format */
 #define TABLE_MAGIC "KVDTABLE"
-#define TABLE_FORMAT_VERSION 3u    /* attributes, heads and parts. Only a table that has some is of this format */
+#define TABLE_FORMAT_VERSION 4u    /* types in references. Only a table that has some is of this format */
+#define TABLE_FORMAT_ATTRIBUTES 3u /* attributes, heads and parts. Only a table that has some is of this format */
 #define TABLE_FORMAT_PLAIN 2u      /* blocks may be compressed. All other tables */
 #define TABLE_FORMAT_OLDEST 1u     /* still read */
 #define BLOCK_TARGET 4096          /* blocks are cut before they exceed it, unless one entry alone does */
@@ -86,6 +87,7 @@ typedef struct Footer {
 	uint64_t file_id, root_offset, props_offset;
 	uint32_t root_size, index_height, props_size;
 	bool attributes;               /* entries may have some: format 3 */
+	bool head_types;               /* references may have some: format 4 */
 } Footer;
 void footer_encode(const Footer *f, uint8_t out[FOOTER_BYTES]);
 /* CORRUPT or FOREIGN; `path` for the detail. */

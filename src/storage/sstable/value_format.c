@@ -17,8 +17,25 @@ value_ref_encode(const ValueRef *ref, uint8_t out[VALUE_REF_MAX])
 	return (size_t) (p - out);
 }
 
+size_t
+value_ref_encode_head(const ValueRef *ref, uint8_t type, uint8_t out[VALUE_REF_MAX])
+{
+	size_t len = value_ref_encode(ref, out);
+
+	out[len] = type;
+	return len + 1;
+}
+
 bool
 value_ref_decode(Slice in, ValueRef *out)
+{
+	uint8_t type;
+
+	return value_ref_decode_head(in, out, &type);
+}
+
+bool
+value_ref_decode_head(Slice in, ValueRef *out, uint8_t *type)
 {
 	Reader r = reader_of(in.data, in.len);
 	uint64_t at, length;
@@ -27,7 +44,8 @@ value_ref_decode(Slice in, ValueRef *out)
 	out->offset = read_varint(&r);
 	at = read_varint(&r);
 	length = read_varint(&r);
-	if (!reader_ok(&r) || reader_left(&r) != 0 || (out->file_id & VALUE_ID_BIT) == 0 ||
+	*type = reader_left(&r) == 1 ? in.data[in.len - 1] : 0;
+	if (!reader_ok(&r) || reader_left(&r) != (size_t) (*type != 0) || (out->file_id & VALUE_ID_BIT) == 0 ||
 		out->offset < VALUE_PREFIX || out->offset > VALUE_OFFSET_MAX || length == 0 || length > KV_VALUE_MAX)
 		return false;
 	if (length > VALUE_BLOCK_TARGET ? at != 0 : at > VALUE_BLOCK_TARGET - length)

@@ -21,7 +21,7 @@ _Static_assert(FOOTER_BYTES == 4 * sizeof(uint64_t) + 16 + 2 * sizeof(uint32_t) 
                "a value file's: counts, zeros, version and checksum, magic");
 _Static_assert(KV_VALUE_MAX <= BLOCK_BYTES_MAX, "a largest value fits a block");
 _Static_assert(sizeof(ValueShare) == VALUE_SHARE_BYTES, "no padding");
-_Static_assert(VALUE_REF_MAX == sizeof(uint64_t) + CODING_VARINT64_MAX + 2 * CODING_VARINT32_MAX, "longest");
+_Static_assert(VALUE_REF_MAX == sizeof(uint64_t) + CODING_VARINT64_MAX + 2 * CODING_VARINT32_MAX + 1, "longest");
 
 typedef struct ValueFooter {
 	uint64_t file_id, values, value_bytes, blocks;

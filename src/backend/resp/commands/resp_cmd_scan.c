@@ -333,7 +333,7 @@ answer_scan_page(RespClient *k, const RespRequest *r, uint64_t cursor, const Res
 		st = walk_begin(&w);
 	w.typed = o->has_type;
 	w.type = type_by_name(o->type);
-	w.range.heads = w.typed;
+	w.range.heads = w.range.only_types = w.typed;
 	if (st == ST_OK && is_here && (!w.typed || w.type != TYPE_NONE || resp_is_word(o->type, "string")))
 		st = walk_keys(&w);
 	if (st == ST_OK)

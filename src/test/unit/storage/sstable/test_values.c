@@ -187,7 +187,7 @@ test_references(void **state)
 	const uint64_t id = VALUE_ID_BIT | 5;
 	ValueRef ref = { id, VALUE_PREFIX, 0, 1 };
 	Slice whole;
-	uint8_t longer[VALUE_REF_MAX + 1] = { 0 };
+	uint8_t longer[VALUE_REF_MAX + 1] = { 0 }, type;
 
 	(void) state;
 	assert_true(accepted(id, VALUE_PREFIX, 0, 1));
@@ -209,6 +209,10 @@ test_references(void **state)
 		assert_false(value_ref_decode(slice_of(whole.data, cut), &ref));
 	memcpy(longer, whole.data, whole.len);
 	assert_false(value_ref_decode(slice_of(longer, whole.len + 1), &ref));
+	assert_true(value_ref_decode_head(whole, &ref, &type) && type == 0);
+	assert_int_equal(value_ref_encode_head(&ref, 3, longer), whole.len + 1);
+	assert_true(value_ref_decode_head(slice_of(longer, whole.len + 1), &ref, &type) && type == 3 && ref.length == 1);
+	assert_false(value_ref_decode(slice_of(longer, whole.len + 2), &ref));
 }
 
 /* A reference to what is no block, or not that long a one. */
