@@ -454,12 +454,12 @@ open_changed(const char *path, size_t at)
 	ok(fs_read_file(path, 1 << 20, &file, &len));
 	ok(fs_open(path, FS_WRITE, &fd));
 	footer = (uint8_t *) file + len - FOOTER;
-	footer[at] += 2; /* a table without attributes has the format before the newest */
+	footer[at] += 16; /* beyond the newest format, which most tables do not have */
 	put_u32(footer + 52, crc32c(crc32c(0, footer, 52), footer + 56, 8));
 	ok(fs_pwrite(fd, footer, FOOTER, len - FOOTER));
 	fresh_memory(TEST_HEAP);
 	st = lsm_open(&v);
-	footer[at] -= 2;
+	footer[at] -= 16;
 	put_u32(footer + 52, crc32c(crc32c(0, footer, 52), footer + 56, 8));
 	ok(fs_pwrite(fd, footer, FOOTER, len - FOOTER));
 	ok(fs_close(fd));
