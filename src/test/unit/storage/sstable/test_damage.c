@@ -485,7 +485,7 @@ build_by_hand(const Model *m, size_t which, size_t less, TableInfo *t)
 	t->bytes = block_out_length(&o) + PROPERTIES_FIXED + small.len + large.len + BLOCK_TRAILER + FOOTER_BYTES;
 	assert_ok(properties_encode(&(Properties){ .info = *t, .smallest = small, .largest = large }, NULL, &props));
 	assert_ok(block_out_write(&o, slice_buf(&props), TABLE_CODEC_NONE, &h));
-	footer_encode(&(Footer){ t->file_id, t->root_offset, h.offset, t->root_size, 1, h.size, false }, raw);
+	footer_encode(&(Footer){ t->file_id, t->root_offset, h.offset, t->root_size, 1, h.size, false, false }, raw);
 	assert_ok(block_out_bytes(&o, raw, sizeof(raw)));
 	assert_ok(block_out_finish(&o));
 	data_builder_free(&d);
