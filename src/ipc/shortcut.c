@@ -36,7 +36,7 @@ static const struct {
 	[SHORTCUT_RECOUNT] = { "no-recount", "saving.recount" },
 	[SHORTCUT_ZSET_DELTAS] = { "no-zset-notes", "saving.zset_notes" },
 	[SHORTCUT_ZSET_EDGES] = { "no-zset-edges", "saving.zset_edges" },
-	[SHORTCUT_ZSET_HOLES] = { "no-zset-holes", "saving.zset_holes" },
+	[SHORTCUT_ZSET_SLOTLESS] = { "no-zset-slotless", "saving.zset_slotless" },
 	[SHORTCUT_ZSET_PATH] = { "no-zset-path", "saving.zset_path" },
 	[SHORTCUT_GET_RUN] = { "no-get-run", "path.get_run" },
 	[SHORTCUT_MIX] = { "no-mix", "path.mix" },

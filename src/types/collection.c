@@ -37,6 +37,16 @@ collection_add(Collection *c, const Element *e)
 }
 
 Status
+collection_unpack_if_changed(Collection *c)
+{
+	if (!collection_is_inline(c) || !c->was_loaded || c->type == TYPE_STREAM ||
+		(c->count <= type_limits.inline_elements && c->body.len <= INLINE_FACTOR * type_limits.inline_bytes))
+		return ST_OK;
+	KV_TRY(check_type(c));
+	return tables[c->type]->unpack(c);
+}
+
+Status
 collection_verify(Collection *c, uint64_t *parts)
 {
 	*parts = 0;

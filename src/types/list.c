@@ -76,6 +76,38 @@ list_trim(Collection *c, uint64_t left, uint64_t right)
 	return store_and_close(&s, c, st);
 }
 
+/* An inline list can only be read forwards. So the elements are noted first, and then visited backwards. */
+static Status
+walk_inline_from_right(Sequence *s, uint64_t first, uint64_t n, ListVisit visit, void *arg)
+{
+	ARRAY_OF(Slice) elements = { 0 };
+	Status st = buf_reserve(&elements.buf, n * sizeof(Slice));
+
+	for (uint64_t i = 0; i < n && st == ST_OK; i++)
+		st = sequence_get(s, first + i, &elements.items[i]);
+	for (uint64_t i = n; i > 0 && st == ST_OK; i--)
+		st = visit(arg, first + i - 1, elements.items[i - 1]);
+	buf_free(&elements.buf);
+	return st;
+}
+
+static Status
+walk(Sequence *s, ListEnd from, uint64_t skip, uint64_t n, ListVisit visit, void *arg)
+{
+	uint64_t count = s->collection->count;
+
+	if (from == LIST_RIGHT && n > 1 && collection_is_inline(s->collection))
+		return walk_inline_from_right(s, count - skip - n, n, visit, arg);
+	for (uint64_t i = skip; i < skip + n; i++) {
+		uint64_t index = from == LIST_LEFT ? i : count - 1 - i;
+		Slice element;
+
+		KV_TRY(sequence_get_first_of(s, index, from == LIST_LEFT ? skip + n - i : 1, &element));
+		KV_TRY(visit(arg, index, element));
+	}
+	return ST_OK;
+}
+
 Status
 list_walk(Collection *c, ListEnd from, uint64_t skip, uint64_t n, ListVisit visit, void *arg)
 {
@@ -83,14 +115,8 @@ list_walk(Collection *c, ListEnd from, uint64_t skip, uint64_t n, ListVisit visi
 	Status st = open_list(&s, c);
 
 	KV_DEBUG_ASSERT(skip + n <= c->count);
-	for (uint64_t i = skip; i < skip + n && st == ST_OK; i++) {
-		uint64_t index = from == LIST_LEFT ? i : c->count - 1 - i;
-		Slice element;
-
-		st = sequence_get_first_of(&s, index, from == LIST_LEFT ? skip + n - i : 1, &element);
-		if (st == ST_OK)
-			st = visit(arg, index, element);
-	}
+	if (st == ST_OK)
+		st = walk(&s, from, skip, n, visit, arg);
 	sequence_close(&s);
 	return st == ST_NOT_FOUND ? ST_OK : st;
 }
@@ -187,7 +213,25 @@ each(Collection *c, uint64_t first, uint64_t n, ElementVisit visit, void *arg)
 static Status
 add(Collection *c, const Element *e)
 {
-	return list_push(c, LIST_RIGHT, &e->member, 1);
+	uint8_t length[CODING_VARINT64_MAX];
+	size_t head = (size_t) (put_varint(length, e->member.len) - length), bytes = head + e->member.len;
+
+	if (!collection_is_inline(c) || c->was_loaded ||
+		!collection_fits_inline(c, c->count + 1, c->body.len + bytes, bytes))
+		return list_push(c, LIST_RIGHT, &e->member, 1);
+	/* Opening the sequence for each element would check and copy the whole body each time. */
+	c->count++;
+	KV_TRY(buf_append(&c->body, length, head));
+	return buf_append_slice(&c->body, e->member);
+}
+
+static Status
+unpack(Collection *c)
+{
+	Sequence s;
+	Status st = open_list(&s, c);
+
+	return store_and_close(&s, c, st == ST_OK ? sequence_use_parts(&s) : st);
 }
 
 static Status
@@ -233,4 +277,6 @@ encoding(Collection *c, const EncodingLimits *limits, const char **name)
 	return st == ST_OUT_OF_RANGE ? ST_OK : st;
 }
 
-const TypeOps list_type_ops = { .each = each, .add = add, .verify = verify, .encoding = encoding };
+const TypeOps list_type_ops = {
+	.each = each, .add = add, .verify = verify, .encoding = encoding, .unpack = unpack
+};

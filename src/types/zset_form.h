@@ -50,7 +50,6 @@ typedef struct ZsetFormOps {
 	Status (*remove)(Collection *c, Slice member);
 	Status (*remove_ranks)(Collection *c, uint64_t first, uint64_t n);
 	Status (*fill)(Collection *c, const ZsetEntry *entries, size_t n);
-	Status (*each_slot)(Collection *c, uint64_t first, uint64_t n, ElementVisit visit, void *arg);
 	Status (*verify)(Collection *c, uint64_t *parts);
 } ZsetFormOps;
 

@@ -124,7 +124,7 @@ compare('through one node of three shards', $shards[1], version => $_, far => [q
 	for 2, 3;
 Kvd::Shards::stop(@shards);
 
-$ENV{KVD_TEST_TYPE_LIMITS} = TINY;
+$ENV{KVD_TEST_TYPE_LIMITS} = TINY . ',60000,16384,1000,12,400'; # a dozen elements are packed
 my $tiny = Kvd::Test->new('tiny')->init(%SETTINGS)->start;
 compare('tiny limits', $tiny, version => $_) for 2, 3;
 compare_with_newer([$tiny], 'tiny limits', 3);

@@ -8,15 +8,21 @@
  */
 #include "backend/collection.h"
 #include "backend/elements.h"
+#include "common/integer.h"
+#include "storage/level.h"
 #include "storage/read_time.h"
 #include "types/fields.h"
 #include "types/items.h"
+#include "types/table.h"
 
 /*
  * The first page of a hash checks at most this many expired fields for a TTL that was extended since the snapshot. The
  * remaining ones are treated as extended.
  */
 #define RENEWAL_LOOKS_MAX 1000
+/* A larger hash is read in the order of its names. A smaller one keeps the order of its slots, which HGETALL shows. */
+#define BY_SLOTS_MAX 1024
+#define ROWS_PER_WALK 1024
 
 typedef struct Filling {
 	ElementsPage *page;
@@ -25,6 +31,8 @@ typedef struct Filling {
 	const Snapshot *snapshot;
 	Slice key;
 	Collection *collection;
+	/* In the order of names: the slot of the page's last field. */
+	uint64_t last_slot;
 } Filling;
 
 /* Appends a field with a TTL, and shows its present deadline if that was changed since the snapshot (rule A10). */
@@ -59,6 +67,79 @@ add_item(void *arg, const Item *item)
 	p->next = p->from + p->items;
 	return ST_NOT_FOUND;
 }
+
+/* ---- a large hash in the order of its names, where a page is one scan of the store */
+
+/*
+ * A position beyond the slots is their number plus the slot of the last field that was sent. Slots do not change within
+ * one version of the key. In a hash with deadlines, those positions have another meaning (resume_view()).
+ */
+static bool
+goes_by_names(const Collection *c, uint64_t from)
+{
+	if (c->type != TYPE_HASH || collection_is_inline(c) || fields_have_deadlines(c) ||
+		c->count <= BY_SLOTS_MAX)
+		return false;
+	return from == 0 ? kvstore_level_of_all_shards() >= LEVEL_PAGES_BY_NAMES : from / c->count == 1;
+}
+
+static Status
+add_row(void *arg, Slice name, Slice part)
+{
+	Filling *f = arg;
+	TableRow row;
+	Status st;
+
+	KV_TRY(table_decode_row(f->collection, name, part, &row));
+	KV_TRY(table_load_value(f->collection, &row));
+	st = add_item(f, &(Item){ .kind = ITEM_FIELD, .member = row.field, .value = row.value });
+	parts_forget(f->collection->parts);
+	if (st == ST_NOT_FOUND) {
+		f->page->next = f->collection->count + f->last_slot;
+		return ST_OUT_OF_RANGE;
+	}
+	f->last_slot = row.slot;
+	return st;
+}
+
+static Status
+add_by_names(Filling *f, Buf *after)
+{
+	Collection *hash = f->collection;
+	ElementsPage *p = f->page;
+	Status st;
+
+	if (p->from != 0) {
+		uint8_t room[SHORT_NAME_MAX];
+		Slice field;
+
+		KV_TRY(table_field_at(hash, p->from - hash->count, &field));
+		KV_TRY(buf_set(after, short_name(field, room)));
+	}
+	do
+		st = op_collection_each_row(
+			hash, after, p->limit != 0 ? min_u64(p->limit - p->items, ROWS_PER_WALK) + 1 : ROWS_PER_WALK,
+			add_row, f);
+	while (p->next == 0 && (st == ST_OK || (st == ST_BUSY && (p->from != 0 || p->items > 0))));
+	/* Slots pass no deleted fields, so they are the better way through a hash that has many. */
+	if (st == ST_BUSY && p->next == 0)
+		return items_each(hash, 0, add_item, f);
+	return st == ST_NOT_FOUND || st == ST_BUSY ? ST_OK : st;
+}
+
+static Status
+add_items(Filling *f)
+{
+	Buf after = { 0 };
+	Status st = goes_by_names(f->collection, f->page->from)
+					? add_by_names(f, &after)
+					: items_each(f->collection, f->page->from, add_item, f);
+
+	buf_free(&after);
+	return st;
+}
+
+/* ---- pages */
 
 static Status
 find_head(Client *c, Slice key, ElementsPage *page)
@@ -144,7 +225,7 @@ read_items(Client *c, Slice key, ElementsPage *page)
 		KV_TRY(show_renewed_fields(&f));
 	page->summary.type = collection->type;
 	KV_TRY(fields_count_live(collection, &page->summary.count));
-	st = items_each(collection, page->from, add_item, &f);
+	st = add_items(&f);
 	if (continues || collection->view.now_ms < c->snapshot.log_time)
 		collection->view.live_until = 0;
 	if (page->next == 0)

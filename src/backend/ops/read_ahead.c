@@ -253,7 +253,7 @@ static Status
 keep_row(TableRows *t, Slice name, Slice value)
 {
 	Reader r = reader_of(value.data, value.data != NULL ? value.len : 0);
-	uint64_t slot = read_varint(&r);
+	uint64_t slot = t->has_slots ? read_varint(&r) : t->copied++;
 	size_t size = sizeof(CopiedRow) + name.len + value.len;
 	CopiedRow *row;
 
@@ -385,7 +385,7 @@ get_slot(TableRows *t, PartRead *read, uint64_t slot)
 {
 	const CopiedRow **row = rows_in(&t->by_slot.buf);
 
-	if (slot >= buckets_in(&t->by_slot.buf) || row[slot] == NULL)
+	if (!t->has_slots || slot >= buckets_in(&t->by_slot.buf) || row[slot] == NULL)
 		return false;
 	if (slot + PREFETCH_SLOTS < t->slots)
 		__builtin_prefetch(row[slot + PREFETCH_SLOTS]);
@@ -397,10 +397,10 @@ get_slot(TableRows *t, PartRead *read, uint64_t slot)
 /* ---- reads */
 
 void
-read_ahead_expect(ReadAhead *a, uint64_t fields, uint64_t count)
+read_ahead_expect(ReadAhead *a, uint64_t fields, uint64_t count, bool has_slots)
 {
 	if (a->rows.state == ROWS_UNWANTED && min_u64(fields, count) >= PARTS_MIN && fields >= count / 2)
-		a->rows = (TableRows){ .state = ROWS_WANTED, .slots = count };
+		a->rows = (TableRows){ .state = ROWS_WANTED, .slots = count, .has_slots = has_slots };
 }
 
 bool

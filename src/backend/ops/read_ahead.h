@@ -31,6 +31,9 @@ typedef struct PartWindow {
 typedef struct TableRows {
 	enum { ROWS_UNWANTED, ROWS_WANTED, ROWS_SOME, ROWS_ALL } state;
 	uint64_t slots;
+	/* Without slots, the rows are numbered as they are copied. */
+	bool has_slots;
+	uint64_t copied;
 	Arena memory;
 	size_t bytes;
 	ARRAY_OF(struct CopiedRow *) by_slot, by_name;
@@ -63,7 +66,7 @@ typedef struct PartRead {
 } PartRead;
 
 /* Announces that the command is about to read `fields` of the `count` fields of its collection. */
-void read_ahead_expect(ReadAhead *a, uint64_t fields, uint64_t count);
+void read_ahead_expect(ReadAhead *a, uint64_t fields, uint64_t count, bool has_slots);
 
 /*
  * Records a read of a part, and has to be called for each. Returns false if read_ahead_get() would not help, as for all

@@ -76,6 +76,8 @@
 #define RESP_SPANS (1 << 22)
 /* The command is SCAN, which returns the keys page by page. */
 #define RESP_PAGES (1 << 23)
+/* The command's cursor may name a position that only the node which has made it knows (resp_cursor.h). */
+#define RESP_KEEPS_POSITION (INT64_C(1) << 61)
 /* The command is FLUSHALL, which affects every database. */
 #define RESP_ALL_DATABASES (1 << 29)
 /* The command only asks what a key is, which does not reset the key's idle time. */

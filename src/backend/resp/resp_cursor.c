@@ -127,11 +127,14 @@ slot_of(uint64_t number)
 
 /* Returns a cursor that no slot has. The numbers wrap around, and a slow scan may still use one of the last round. */
 static uint64_t
-unused_number(bool is_short)
+unused_number(CursorKind kind)
 {
 	for (;;) {
 		uint64_t next = atomic_fetch_add(&shared->next, 1);
-		uint64_t number = is_short ? next & SHORT_MASK : RESP_CURSOR_LEAST + next % RESP_CURSOR_LEAST;
+		uint64_t number = kind == CURSOR_OF_SHARD ? next & SHORT_MASK
+						  : kind == CURSOR_OF_ELEMENTS
+							  ? RESP_CURSOR_ELEMENTS_LEAST + next % RESP_CURSOR_ELEMENTS_SPAN
+							  : RESP_CURSOR_LEAST + next % RESP_CURSOR_LEAST;
 
 		if (number != 0 && slot_of(number) == NULL)
 			return number;
@@ -139,7 +142,7 @@ unused_number(bool is_short)
 }
 
 uint64_t
-resp_cursor_put(const char *owner, Slice key, bool is_short)
+resp_cursor_put(const char *owner, Slice key, CursorKind kind)
 {
 	uint64_t words[1 + WORDS] = { key.len }, owner_hash = hash64(owner, strlen(owner), 0) | 1, number;
 	CursorSlot *slot;
@@ -147,7 +150,7 @@ resp_cursor_put(const char *owner, Slice key, bool is_short)
 	KV_ASSERT(key.len <= RESP_CURSOR_KEY_MAX);
 	if (key.len > 0)
 		memcpy(words + 1, key.data, key.len);
-	number = unused_number(is_short);
+	number = unused_number(kind);
 	slot = slot_to_take(number, owner_hash);
 	store_word(&slot->awaited, owner_hash);
 	store_word(&slot->number, number);

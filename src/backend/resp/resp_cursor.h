@@ -1,5 +1,5 @@
 /*
- * resp_cursor.h - maps the cursors of SCAN to positions among the keys.
+ * resp_cursor.h - maps the cursors of SCAN, HSCAN and ZSCAN to positions among keys or names.
  *
  * Redis clients expect a cursor to be a number, but a scan of ordered keys continues at a key. So positions are
  * stored in shared memory under running numbers, each for one user.
@@ -24,12 +24,17 @@
  */
 #define RESP_CURSOR_LEAST (UINT64_C(1) << 30)
 #define RESP_CURSOR_SHORT_BITS 24
+/* The numbers of positions among the elements of a collection lie between those two kinds. */
+#define RESP_CURSOR_ELEMENTS_LEAST (UINT64_C(1) << RESP_CURSOR_SHORT_BITS)
+#define RESP_CURSOR_ELEMENTS_SPAN (14 * RESP_CURSOR_ELEMENTS_LEAST)
+
+typedef enum CursorKind { CURSOR_OF_KEYS, CURSOR_OF_SHARD, CURSOR_OF_ELEMENTS } CursorKind;
 
 /*
  * Stores the position of a scan, a key of at most RESP_CURSOR_KEY_MAX bytes, for the user `owner`. Returns its cursor,
  * which is never 0.
  */
-uint64_t resp_cursor_put(const char *owner, Slice key, bool is_short);
+uint64_t resp_cursor_put(const char *owner, Slice key, CursorKind kind);
 /*
  * Replaces *key by the position that is stored under this cursor. *known is false if this owner has no such cursor.
  * Fails only with OUT_OF_MEMORY.

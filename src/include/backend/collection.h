@@ -28,6 +28,16 @@ KV_CHECK Status op_collection_open(Client *c, Slice key, CollectionType type, Co
  * all of it.
  */
 void op_collection_expect(const Collection *c, uint64_t fields);
+
+/* Gets a field's short name and its part, which live until it returns. OUT_OF_RANGE asks to end the walk after it. */
+typedef Status (*RowVisit)(void *arg, Slice name, Slice part);
+/*
+ * Visits about n fields of a hash or a sorted set whose short names come after *after, which is empty at first, and
+ * advances it. Returns NOT_FOUND after the last field, and BUSY if it has ended early because most were deleted.
+ * Only a transaction that has written to the collection gets more than n, or another order than that of the names.
+ * REQUIRES a collection with parts.
+ */
+KV_CHECK Status op_collection_each_row(Collection *c, Buf *after, uint64_t n, RowVisit visit, void *arg);
 /*
  * Starts the disk reads for the next n fields or members, so that they overlap. Call it before each lookup in a loop.
  */

@@ -44,7 +44,7 @@ typedef struct ElementsPage {
 	Slice key;
 	/* The key's keyspace, or 0 for KEYSPACE_USER. */
 	uint8_t space;
-	/* The number of the first item that the page is to contain. */
+	/* Where the page begins: 0, or `next` of the page before it. */
 	uint64_t from;
 	/* The version that the key must have, or 0 for any. The call stores the key's version. */
 	uint64_t version;

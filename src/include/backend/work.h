@@ -94,6 +94,7 @@ void work_set_limit(WorkLimit limit);
 void work_spare_until(uint64_t until_ns);
 
 typedef enum WorkMemory {
+	WORK_HEADS,
 	WORK_PARTS_READ,
 	WORK_PARTS_WRITTEN,
 	WORK_RESULT,

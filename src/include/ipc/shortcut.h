@@ -38,7 +38,7 @@ typedef enum Shortcut {
 	/* These four are the savings for sorted sets in types/parts.h, in the same order. */
 	SHORTCUT_ZSET_DELTAS,
 	SHORTCUT_ZSET_EDGES,
-	SHORTCUT_ZSET_HOLES,
+	SHORTCUT_ZSET_SLOTLESS,
 	SHORTCUT_ZSET_PATH,
 	/* Pipelined GETs are looked up together. */
 	SHORTCUT_GET_RUN,

@@ -43,6 +43,13 @@ KV_CHECK Status fields_remove_expired(Collection *c);
 KV_CHECK Status fields_pop(Collection *c, Slice *field);
 /* Visits fields like TypeOps.each(), but without their values, which halves the reads. */
 KV_CHECK Status fields_each_name(Collection *c, uint64_t first, uint64_t n, ElementVisit visit, void *arg);
+/*
+ * These visit the field in a part of kind PART_FIELD that a scan has found, unless it has expired. The second one may
+ * leave the value out.
+ */
+KV_CHECK Status fields_visit_row(Collection *c, Slice name, Slice part, ElementVisit visit, void *arg);
+KV_CHECK Status fields_visit_name_in_row(Collection *c, Slice name, Slice part, ElementVisit visit,
+										 void *arg);
 /* Moves the fields of an inline hash or set to parts. REQUIRES an inline collection. */
 KV_CHECK Status fields_move_to_table(Collection *c);
 

@@ -8,7 +8,9 @@
  * use: a removal moves the last field into its slot. So a random field costs two reads at any size. A field only moves
  * down, so a scan from the highest slot down misses none.
  *
- * A sorted set may leave a few slots free instead. Its head lists these *holes*, and the next members take them.
+ * No reader of a sorted set uses slots: it draws ranks, and scans by names. So its table is *slotless* once the cluster's
+ * feature level allows that. The slots that it has had until then are *stale*, and one goes with each removed member.
+ * Before that, it may have a few free slots from an earlier release. Its head lists these *holes*.
  *
  *   PART_FIELD  short name   varint slot; if the name is a digest, varint length and the field;
  *                            then u8 0 and the value, or u8 1 if a PART_VALUE has it
@@ -41,10 +43,9 @@ typedef struct TableRow {
 KV_CHECK Status table_find(Collection *c, Slice field, TableRow *row);
 /* Finds the row for a short name that the table has to have. Returns CORRUPT if it does not. */
 KV_CHECK Status table_by_name(Collection *c, Slice name, TableRow *row);
-/*
- * Reads the row in a slot, with two reads. Hole i stands for slot count + i, so the numbers below the count name each
- * field once. REQUIRES slot < collection_slots().
- */
+/* Decodes a part of kind PART_FIELD that a scan has found. The row points into `name` and `part`. */
+KV_CHECK Status table_decode_row(const Collection *c, Slice name, Slice part, TableRow *row);
+/* Reads the row in a slot of a hash or a set, with two reads. REQUIRES slot < c->count. */
 KV_CHECK Status table_at(Collection *c, uint64_t slot, TableRow *row);
 /* Reads only the field in a slot. That takes one read, unless its name is a digest. REQUIRES a table without holes. */
 KV_CHECK Status table_field_at(Collection *c, uint64_t slot, Slice *field);
@@ -56,9 +57,13 @@ KV_CHECK Status table_append(Collection *c, Slice field, Slice value);
 KV_CHECK Status table_update(Collection *c, const TableRow *row, Slice value);
 /* Removes the row's field, and decrements c->count. */
 KV_CHECK Status table_remove(Collection *c, const TableRow *row);
+/* Removes the field with this short name, which the table has to have. A slotless table reads nothing for that. */
+KV_CHECK Status table_remove_by_name(Collection *c, Slice name);
+/* Makes the table of a sorted set slotless, if the command may do that. Call it before a change. */
+void table_give_up_slots(Collection *c);
 
 /*
- * Reads and checks all slots, fields and values, and adds the number of their parts to *parts. Returns CORRUPT if they
+ * Reads and checks all slots, and the fields and values that they name, and adds the number of their parts to *parts. Returns CORRUPT if they
  * are damaged. It calls parts_forget().
  */
 KV_CHECK Status table_check(Collection *c, uint64_t *parts);

@@ -44,11 +44,8 @@ KV_CHECK Status zset_count_before(Collection *c, const ZsetBound *bound, uint64_
 /* Visits the ranks first to first + n - 1, which have to exist; `reverse` begins with the last one. */
 KV_CHECK Status zset_walk(Collection *c, uint64_t first, uint64_t n, bool reverse, ElementVisit visit,
 						  void *arg);
-/*
- * Visits n members in the order of their slots (types/table.h), for scans and random members. The slots of an inline
- * set are its ranks.
- */
-KV_CHECK Status zset_each_slot(Collection *c, uint64_t first, uint64_t n, ElementVisit visit, void *arg);
+/* Visits the member in a part of kind PART_FIELD that a scan has found. */
+KV_CHECK Status zset_visit_row(Collection *c, Slice name, Slice part, ElementVisit visit, void *arg);
 
 /* ---- changing. A member must not point into the body. */
 

@@ -2,7 +2,7 @@
  * fuzz_zset.c - a sorted set with damaged bytes in its head and in the pages of its tree.
  *
  * The input is the number of members, then edits for memory_parts_damage(). From 128 on, that number asks for a lazy
- * set, with notes, edges and holes, and an edit may hit the list of holes. A sorted set that still passes its check
+ * set, with notes, edges and stale slots, and an edit may hit their count. A sorted set that still passes its check
  * has to pass it after changes, too.
  */
 #include "fuzz.h"
@@ -49,7 +49,6 @@ read_and_change(Collection *c)
 	KV_TRY(add_member(c, 3, 1));
 	KV_TRY(zset_remove_ranks(c, c->count / 4, c->count / 2));
 	KV_TRY(zset_remove_ranks(c, 0, 1));
-	KV_TRY(zset_each_slot(c, 0, c->count, touch, NULL));
 	return zset_walk(c, 0, c->count, true, touch, NULL);
 }
 
@@ -63,9 +62,9 @@ make_lazy(Collection *c)
 	FUZZ_MUST(zset_remove_ranks(c, c->count / 2, 3));
 }
 
-/* Changes the number of holes, or one of them. */
+/* Changes the number of stale slots. */
 static Status
-damage_holes(Collection *c, const uint8_t edit[3])
+damage_head(Collection *c, const uint8_t edit[3])
 {
 	Buf bytes = { 0 };
 	Status st;
@@ -73,7 +72,7 @@ damage_holes(Collection *c, const uint8_t edit[3])
 
 	FUZZ_MUST(head_encode(c, &bytes));
 	FUZZ_MUST(head_decode(slice_buf(&bytes), &head));
-	bytes.data[bytes.len - head.body.len + edit[1] % (1 + c->holes)] ^= edit[2];
+	bytes.data[bytes.len - head.body.len] ^= edit[2];
 	st = collection_load(c, slice_buf(&bytes));
 	buf_free(&bytes);
 	return st;
@@ -89,6 +88,7 @@ LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
 	Status st = ST_OK;
 
 	type_limits.inline_elements = 6;
+	type_limits.packed_elements = 0;
 	type_limits.page_bytes = 32;
 	type_limits.page_items = 4;
 	for (int i = 0; size > 0 && i < data[0] % MEMBERS_MAX; i++)
@@ -98,7 +98,7 @@ LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
 	parts_forget(c->parts);
 	for (size_t at = 1; st == ST_OK && at + 3 <= size; at += 3)
 		if (c->parts->is_lazy && data[at] >= HEAD_EDIT)
-			st = damage_holes(c, data + at);
+			st = damage_head(c, data + at);
 		else
 			memory_parts_damage(&m, data + at);
 	is_sound = st == ST_OK && collection_verify(c, &parts) == ST_OK;

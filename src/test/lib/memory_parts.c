@@ -97,7 +97,7 @@ memory_parts_next_command(MemoryParts *m)
 
 	if (head_encode(&m->collection, &head) != ST_OK)
 		abort();
-	buf_free(&m->collection.body);
+	collection_free(&m->collection);
 	parts_forget(&m->parts);
 	if (collection_load(&m->collection, slice_buf(&head)) != ST_OK)
 		abort();
@@ -142,6 +142,6 @@ memory_parts_free(MemoryParts *m)
 	for (size_t i = 0; i < m->stored.n; i++)
 		drop(m, key_table_at(&m->stored, i));
 	key_table_free(&m->stored);
-	buf_free(&m->collection.body);
+	collection_free(&m->collection);
 	parts_forget(&m->parts);
 }

@@ -77,7 +77,9 @@ resp_follower_destination(RespClient *k, const RespRequest *r, RouteDestination 
 						   .step = keys.step,
 						   .space = resp_space(k->database),
 						   .visits_leader = visits_leader };
+	/* The next page of a scan may be asked for at another node, so all pages go to the same one. */
 	q.needs_leader = (c->flags & RESP_LEADER) != 0 || is_bound_to_leader(k) ||
+					 ((c->flags & RESP_KEEPS_POSITION) != 0 && !q.may_be_stale && !k->client.linked) ||
 					 (keys.span == 0 && !lists_without_leader(k, c, q.may_be_stale));
 	KV_TRY(follower_read_begin(&k->router, &q));
 	if (!follower_serves(&k->client.follower))

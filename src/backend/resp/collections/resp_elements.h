@@ -12,9 +12,12 @@
 
 /*
  * Visits the elements in n slots from `first` on. A slot is an element's position in the collection's table, or in the
- * collection itself if that is stored inline.
+ * collection itself if that is stored inline. In a sorted set it is the rank.
  */
 typedef Status (*RespEachSlot)(Collection *c, uint64_t first, uint64_t n, ElementVisit visit, void *arg);
+
+/* Visits the element in a row from op_collection_each_row(). */
+typedef Status (*RespVisitRow)(Collection *c, Slice name, Slice part, ElementVisit visit, void *arg);
 
 typedef struct RespElements {
 	CollectionType type;
@@ -22,6 +25,8 @@ typedef struct RespElements {
 	RespEachSlot each;
 	/* This visits elements, and may leave out their values or scores. */
 	RespEachSlot each_member;
+	/* These do the same for a scan by names. They are NULL for sets. */
+	RespVisitRow visit_row, visit_name_in_row;
 	/* The option that adds values or scores to random elements, such as "withscores". It is NULL for sets. */
 	const char *with;
 	/* The option that leaves values or scores out of a scan, such as "novalues". It is NULL for sets. */

@@ -289,8 +289,9 @@ static Status
 answer_page(RespClient *k, const Walk *w, size_t at)
 {
 	size_t head = k->client.out.len;
-	uint64_t number =
-		w->next.len > 0 ? resp_cursor_put(identity()->user, slice_buf(&w->next), k->is_part) : 0;
+	uint64_t number = w->next.len > 0 ? resp_cursor_put(identity()->user, slice_buf(&w->next),
+														k->is_part ? CURSOR_OF_SHARD : CURSOR_OF_KEYS)
+									  : 0;
 	char cursor[24];
 
 	snprintf(cursor, sizeof cursor, "%llu", (unsigned long long) number);

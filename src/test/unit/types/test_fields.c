@@ -28,6 +28,8 @@ static int
 set_up(void **state)
 {
 	(void) state;
+	/* test_packed.c has the packed form. */
+	type_limits.packed_elements = 0;
 	usual_limits = type_limits;
 	for (size_t i = 0; i < sizeof filler; i++)
 		filler[i] = (uint8_t) i;

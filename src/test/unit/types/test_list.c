@@ -24,6 +24,8 @@ static int
 set_up(void **state)
 {
 	(void) state;
+	/* test_packed.c has the packed form. */
+	type_limits.packed_elements = 0;
 	usual = type_limits;
 	list = memory_parts_init(&store, TYPE_LIST, 1);
 	count = 0;

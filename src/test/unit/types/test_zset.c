@@ -28,6 +28,8 @@ static int
 set_up(void **state)
 {
 	(void) state;
+	/* test_packed.c has the packed form. */
+	type_limits.packed_elements = 0;
 	usual = type_limits;
 	set = memory_parts_init(&store, TYPE_ZSET, 1);
 	count = 0;
@@ -201,17 +203,6 @@ agrees_with_an_array(void **state)
 	}
 }
 
-/* ElementVisit */
-static Status
-count_member(void *seen, const Element *e)
-{
-	size_t rank = rank_in_model(e->member);
-
-	assert_true(rank < count);
-	assert_int_equal(((uint8_t *) seen)[rank]++, 0);
-	return ST_OK;
-}
-
 /* As a queue does: the new score is about the highest, or the first members go. */
 static void
 change_an_end(int step, bool grows)
@@ -240,7 +231,6 @@ agrees_while_savings_come_and_go(void **state)
 		start_again();
 		for (int step = 0; step < 2000; step++) {
 			bool grows = prng_below(&dice, 10) < (step % 1000 < 600 ? 9U : 2U);
-			uint8_t seen[POOL] = { 0 };
 
 			store.parts.may_save = round < 3 ? SAVINGS_ALL : (unsigned) prng_below(&dice, SAVINGS_ALL + 1);
 			if (prng_below(&dice, 4) < (round % 2 ? 1U : 3U))
@@ -250,10 +240,8 @@ agrees_while_savings_come_and_go(void **state)
 			if (step % 3 == 0)
 				memory_parts_next_command(&store);
 			read_at_random(false);
-			if (step % 50 != 0)
-				continue;
-			expect_all();
-			OK(zset_each_slot(set, 0, count, count_member, seen));
+			if (step % 50 == 0)
+				expect_all();
 		}
 		assert_int_equal(store.parts.has_saved, SAVINGS_ALL);
 	}

@@ -51,7 +51,7 @@ the_last_ones_are_known(void **state)
 	start();
 	for (size_t i = 0; i < n; i++) {
 		snprintf(key, sizeof key, "%0*zu", (int) (i % sizeof key), i);
-		number[i] = resp_cursor_put("app", slice_str(key), false);
+		number[i] = resp_cursor_put("app", slice_str(key), CURSOR_OF_KEYS);
 		assert_in_range(number[i], 1, (UINT64_C(1) << 31) - 1);
 		assert_true(is_known(number[i], slice_str(key)));
 	}
@@ -69,13 +69,13 @@ an_awaited_position_stays(void **state)
 
 	(void) state;
 	start();
-	slow = resp_cursor_put("app", slice_str("slow"), false);
+	slow = resp_cursor_put("app", slice_str("slow"), CURSOR_OF_KEYS);
 	for (int i = 0; i < 3 * RESP_CURSORS; i++)
-		assert_true(is_known(resp_cursor_put("app", slice_str("fast"), false), slice_str("fast")));
+		assert_true(is_known(resp_cursor_put("app", slice_str("fast"), CURSOR_OF_KEYS), slice_str("fast")));
 	for (int i = 0; i < 3 * RESP_CURSORS; i++)
-		(void) resp_cursor_put("other", slice_str("abandoned"), false);
+		(void) resp_cursor_put("other", slice_str("abandoned"), CURSOR_OF_KEYS);
 	for (int i = 0; i < 3 * RESP_CURSORS; i++)
-		assert_true(is_known(resp_cursor_put("app", slice_str("fast"), false), slice_str("fast")));
+		assert_true(is_known(resp_cursor_put("app", slice_str("fast"), CURSOR_OF_KEYS), slice_str("fast")));
 	assert_true(is_known(slow, slice_str("slow")));
 }
 
@@ -88,9 +88,9 @@ any_bytes(void **state)
 
 	(void) state;
 	start();
-	empty = resp_cursor_put("app", slice_of(NULL, 0), false);
-	some = resp_cursor_put("app", slice_of(key, 2), false);
-	all = resp_cursor_put("app", slice_of(key, sizeof key), false);
+	empty = resp_cursor_put("app", slice_of(NULL, 0), CURSOR_OF_KEYS);
+	some = resp_cursor_put("app", slice_of(key, 2), CURSOR_OF_KEYS);
+	all = resp_cursor_put("app", slice_of(key, sizeof key), CURSOR_OF_KEYS);
 	assert_true(is_known(empty, slice_of(NULL, 0)));
 	assert_true(is_known(some, slice_of(key, 2)));
 	assert_true(is_known(all, slice_of(key, sizeof key)));
@@ -103,9 +103,9 @@ after_a_restart_none_is_known(void **state)
 
 	(void) state;
 	start();
-	old = resp_cursor_put("app", slice_str("a"), false);
+	old = resp_cursor_put("app", slice_str("a"), CURSOR_OF_KEYS);
 	start();
-	assert_true(resp_cursor_put("app", slice_str("b"), false) != old);
+	assert_true(resp_cursor_put("app", slice_str("b"), CURSOR_OF_KEYS) != old);
 	assert_false(is_known(old, slice_str("a")));
 	for (uint64_t n = 0; n < 3 * RESP_CURSORS; n++)
 		if (is_known(n, slice_str("b")))
