@@ -76,7 +76,8 @@ subtest 'closing' => sub {
 	my $victim = named($there, app => 'victim');
 	my $path = '/v1/clients/' . $victim->call(qw(CLIENT ID));
 	my $code;
-	poll_until(sub { ($code = Kvd::Http->new($cluster->leader->port)->ask(DELETE => $path)->{code}) !~ /^40/ }, 60, 'the list');
+	poll_until(sub { ($code = Kvd::Http->new($cluster->leader->port)->ask(DELETE => $path)->{code}) !~ /^40/ },
+		60, 'the list');
 	is($code, 200, 'the leader waits for the close, also where it cannot park the asker');
 	like(($stranger->ask([ qw(CLIENT KILL ID), $id ]))[0], qr/\A-NOPERM/, 'another user does not');
 	like((named($here, other => 'x')->ask([qw(CLIENT KILL USER app)]))[0], qr/\A-NOPERM/, '... at any gateway');

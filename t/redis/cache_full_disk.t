@@ -52,7 +52,7 @@ cmp_ok(size(), '>', 24 * MB, '... and which keeps much of the room');
 
 $node->kvctl(qw(checkpoint --compact --timeout 120s));
 my $logged = $node->log_size;
-poll_until(sub { $node->log($logged) =~ /writes are refused/ || $volume->leave_free(30 * MB) }, 60, 'the disk to be full');
+poll_until(sub { $node->log($logged) =~ /writes are refused/ || $volume->leave_free(30 * MB) }, 60, 'a full disk');
 is(write_new('job:', 1), 0, 'when another program fills the disk, writes wait for evictions');
 is(metric('space.refused'), 0, '... and none is refused');
 
@@ -64,7 +64,8 @@ ok(poll_until(sub { size() > 70 * MB }), '... and so does the cache');
 
 $node->kvctl(qw(config set disk_reserve 1TB));
 poll_until(sub { metric('space.full') }, 60, 'the disk to count as full');
-is($c->put('cache:k', 'v', deadline => DEADLINE_MS)->{status}, 'NO_SPACE', 'if evicting cannot help, a write is refused');
+is($c->put('cache:k', 'v', deadline => DEADLINE_MS)->{status}, 'NO_SPACE',
+	'if evicting cannot help, a write is refused');
 is(scalar(grep { $c->get("job:$_")->{status} eq 'OK' } 0 .. $jobs - 1), $jobs, 'no other key is evicted');
 $node->stop;
 

@@ -38,7 +38,7 @@ for my $fails (0, 1) {
 	$redis->call(large_write());
 
 	my $held = hold_large_write($node, chain_fits => large_write(SPILLS));
-	ok(poll_until(sub { $volume->leave_free(100 * MB); metric('space.free') <= 100 * MB }, 60, 'the free space to fall'),
+	ok(poll_until(sub { $volume->leave_free(100 * MB); metric('space.free') <= 100 * MB }, 60, 'less free space'),
 		'a large write adds nothing to the free space');
 	$volume->release;
 	$held->{point}->release;

@@ -91,7 +91,7 @@ metrics_at_their_bounds(void **state)
 		{ "replication.leader_known", 1, 0, "problem nodes" },
 		{ "replication.leader_port_closed", 0, 7400, "problem nodes" },
 		{ "replication.level", 8, 7, "problem nodes" },
-		{ "space.needed", 500, 501, "warning space" },
+		{ "space.level", 0, 1, "warning space" },
 		{ "values.dead_bytes", 10 * MB - 1, 10 * MB, "advice space" },
 		{ "system.files_max", 17408, 17407, "warning system" },
 		{ "system.processes_max", 1088, 1087, "warning system" },
