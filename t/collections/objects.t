@@ -58,6 +58,8 @@ subtest 'heads in value files' => sub {
 subtest 'HSCAN' => sub {
 	$r->call(split ' ', "HSET $_->[0] " . words(120, $_->[1]))
 		for [ long => 'NV' . 'f' x 40 . ' 1' ], [ short => 'N V' ];
+	$r->call(qw(HSET long changed 1)); # A packed hash would come whole.
+	$r->call(qw(HDEL long changed));
 	$r->call(qw(CONFIG SET hash-max-listpack-value 63));
 	is(@{ $r->call('HSCAN', split ' ', $_->[0])->[1] } / 2, $_->[1], $_->[0])
 		for [ 'long 0 COUNT 50', 50 ], [ 'long 0', 120 ], [ 'short 0 COUNT 50', 120 ];

@@ -150,6 +150,7 @@ subtest 'a sorted set of the last release' => sub {
 	$node->stop;
 
 	$node->append_conf(feature_level => 'auto');
+	local $ENV{KVD_TEST_PATHS} = 'strict'; # Only then are the savings counted.
 	$r = Kvd::Redis->new($node->start->port);
 	poll_until(sub { $node->client->stats->{'replication.level'} == 9 }, 60, 'the level to rise');
 	$remove->();

@@ -22,7 +22,7 @@ my $c = Kvd::Redis->new($node->port);
 sub distinct { my %seen = map { ($_ => 1) } @_; return scalar keys %seen }
 
 subtest 'a scan misses no element that stays' => sub {
-	$c->call('SADD', 's', map { ("stays$_", "goes$_") } 1 .. 500);
+	$c->call('SADD', 's', map { ("stays$_", "goes$_") } @$_) for [ 1 .. 499 ], [500]; # One command would pack it.
 	my ($cursor, $pages, @going, %seen) = (0, 0, 1 .. 500);
 	do {
 		($cursor, my $members) = @{ $c->call('SSCAN', 's', $cursor, 'COUNT', 20) };
