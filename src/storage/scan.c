@@ -121,7 +121,8 @@ kvstore_scan_open(Snapshot *s, Slice start, Slice end, bool unbounded, bool reve
 	const Version *v = sv->version;
 	TableIterOptions opt = { .fill_cache = fill_cache };
 
-	opt.uses_extracts = fill_cache && lsm_extracts_serve(v, start, unbounded ? NULL : &end, s->at, read_settled_time(s));
+	opt.uses_extracts =
+		fill_cache && lsm_extracts_serve(v, start, unbounded ? NULL : &end, s->at, read_settled_time(s));
 	KV_TRY(open_scan(sv, s, start, end, unbounded, reverse, opt, out));
 	if (!fill_cache || (start.len > 0 && start.data[0] == KEYSPACE_SYSTEM))
 		return ST_OK;

@@ -60,7 +60,8 @@ sub words { my ($path) = @_; return $path->{words} . ($path == $FORCED ? ' seed=
 sub tiny_strings
 {
 	my ($chunk_bytes) = @_;
-	my @limits = (128, 1000, 512, 8, 256, 60_000, 1, $chunk_bytes // 3, ($ENV{KVD_TEST_TYPE_LIMITS} ? 0 : 1024), 32_768);
+	my @packed = ($ENV{KVD_TEST_TYPE_LIMITS} ? 0 : 1024, 32_768);
+	my @limits = (128, 1000, 512, 8, 256, 60_000, 1, $chunk_bytes // 3, @packed);
 	my @given = split /,/, $ENV{KVD_TEST_TYPE_LIMITS} // '';
 	return join ',', @given, @limits[ @given .. $#limits ];
 }

@@ -8,9 +8,9 @@
  * use: a removal moves the last field into its slot. So a random field costs two reads at any size. A field only moves
  * down, so a scan from the highest slot down misses none.
  *
- * No reader of a sorted set uses slots: it draws ranks, and scans by names. So its table is *slotless* once the cluster's
- * feature level allows that. The slots that it has had until then are *stale*, and one goes with each removed member.
- * Before that, it may have a few free slots from an earlier release. Its head lists these *holes*.
+ * No reader of a sorted set uses slots: it draws ranks, and scans by names. So its table is *slotless* once the
+ * cluster's feature level allows that. The slots that it has had until then are *stale*, and one goes with each removed
+ * member. Before that, it may have a few free slots from an earlier release. Its head lists these *holes*.
  *
  *   PART_FIELD  short name   varint slot; if the name is a digest, varint length and the field;
  *                            then u8 0 and the value, or u8 1 if a PART_VALUE has it
@@ -63,8 +63,8 @@ KV_CHECK Status table_remove_by_name(Collection *c, Slice name);
 void table_give_up_slots(Collection *c);
 
 /*
- * Reads and checks all slots, and the fields and values that they name, and adds the number of their parts to *parts. Returns CORRUPT if they
- * are damaged. It calls parts_forget().
+ * Reads and checks all slots, and the fields and values that they name, and adds the number of their parts to *parts.
+ * Returns CORRUPT if they are damaged. It calls parts_forget().
  */
 KV_CHECK Status table_check(Collection *c, uint64_t *parts);
 

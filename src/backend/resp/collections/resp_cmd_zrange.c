@@ -178,6 +178,8 @@ answer_range(RespClient *k, const RespRequest *r, int takes, Range range)
 	KV_TRY(resp_open(k, r->arg[1], TYPE_ZSET, &c));
 	KV_TRY(find_span(c, &range, &span));
 	KV_TRY(resp_zset_array(answer, span.n));
+	/* The order has only digests of long members, so their rows are read, too. */
+	op_collection_expect(c, span.n);
 	return zset_walk(c, span.first, span.n, range.reverse, resp_zset_element, &answer);
 }
 

@@ -3,8 +3,8 @@
  *
  * A scan goes in one of two orders. *By slots*, the cursor itself is the position, so any node can continue. But each
  * value costs a point read. *By names*, a page is one scan of the store, and the cursor names a position that only this
- * node knows (resp_cursor.h). A set's slots are all that its scan reads, and a sorted set has none. A hash goes by names
- * until its position is lost.
+ * node knows (resp_cursor.h). A set's slots are all that its scan reads, and a sorted set has none. A hash goes by
+ * names until its position is lost.
  */
 #include "backend/identity.h"
 #include "backend/work.h"
