@@ -10,6 +10,7 @@
  */
 #include <stdlib.h>
 
+#include "ipc/shortcut.h"
 #include "kvstore_internal.h"
 #include "paged_scan.h"
 #include "port/clock.h"
@@ -123,6 +124,8 @@ kvstore_scan_open(Snapshot *s, Slice start, Slice end, bool unbounded, bool reve
 
 	opt.uses_extracts =
 		fill_cache && lsm_extracts_serve(v, start, unbounded ? NULL : &end, s->at, read_settled_time(s));
+	if (opt.uses_extracts)
+		shortcut_count(SHORTCUT_EXTRACT);
 	KV_TRY(open_scan(sv, s, start, end, unbounded, reverse, opt, out));
 	if (!fill_cache || (start.len > 0 && start.data[0] == KEYSPACE_SYSTEM))
 		return ST_OK;

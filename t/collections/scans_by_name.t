@@ -154,7 +154,7 @@ subtest 'a sorted set of the last release' => sub {
 	$r = Kvd::Redis->new($node->start->port);
 	poll_until(sub { $node->client->stats->{'replication.level'} == 9 }, 60, 'the level to rise');
 	$remove->();
-	is($node->client->stats('saving')->{'saving.zset_slotless'}, 1, 'then the set gives up its slots');
+	ok($node->client->stats('saving')->{'saving.zset_slotless'}, 'then the set gives up its slots');
 	is_deeply(scan(sub { $r->call(request('ZSCAN', $_[0])) }), once(@left), '... and has all members');
 	is_deeply(once(@{ $r->call(qw(ZRANDMEMBER zset), SIZE) }), once(@left), '... also for ZRANDMEMBER');
 	$node->stop;

@@ -149,10 +149,7 @@ extract_in_next_section(const LsmCompactOptions *opt, Version **out)
 		KV_TRY(estimate(slice_buf(&search.from), slice_buf(&s->end), &all, &in_memory));
 	if (!is_much_dead(&all, SOME_KEYS))
 		return buf_set(&search.from, slice_buf(&s->end));
-	KV_TRY(lsm_extract(opt, &search.from, slice_buf(&s->end), out));
-	if (*out != NULL)
-		shortcut_count(SHORTCUT_EXTRACT);
-	return ST_OK;
+	return lsm_extract(opt, &search.from, slice_buf(&s->end), out);
 }
 
 Status
