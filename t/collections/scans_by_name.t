@@ -65,6 +65,11 @@ subtest 'one node' => sub {
 	is_deeply(\%got, once(@names), 'the pages of a hash have each field once');
 	cmp_ok($parts_read->() - $before, '<', 20, '... without a point read for each');
 
+	my @wide = map { ($_, 'v' x 900) } @names;
+	$r->call(qw(HSET wide), @wide);
+	is(scalar(() = $node->kvctl(qw(get wide))->{out} =~ /v{900}/g), SIZE,
+		'libkv reads all its pages, whose positions rise');
+
 	for my $scan (sort keys %KEY) {
 		my $key = $KEY{$scan};
 		fill($r);

@@ -71,8 +71,9 @@ add_item(void *arg, const Item *item)
 /* ---- a large hash in the order of its names, where a page is one scan of the store */
 
 /*
- * A position beyond the slots is their number plus the slot of the last field that was sent. Slots do not change within
- * one version of the key. In a hash with deadlines, those positions have another meaning (resume_view()).
+ * A position beyond the slots is the slot of the last field that was sent, plus the number of slots for each page so
+ * far, because clients expect positions to rise. Slots do not change within one version of the key. In a hash with
+ * deadlines, those positions have another meaning (resume_view()).
  */
 static bool
 goes_by_names(const Collection *c, uint64_t from)
@@ -80,7 +81,7 @@ goes_by_names(const Collection *c, uint64_t from)
 	if (c->type != TYPE_HASH || collection_is_inline(c) || fields_have_deadlines(c) ||
 		c->count <= BY_SLOTS_MAX)
 		return false;
-	return from == 0 ? kvstore_level_of_all_shards() >= LEVEL_PAGES_BY_NAMES : from / c->count == 1;
+	return from == 0 ? kvstore_level_of_all_shards() >= LEVEL_PAGES_BY_NAMES : from >= c->count;
 }
 
 static Status
@@ -95,7 +96,7 @@ add_row(void *arg, Slice name, Slice part)
 	st = add_item(f, &(Item){ .kind = ITEM_FIELD, .member = row.field, .value = row.value });
 	parts_forget(f->collection->parts);
 	if (st == ST_NOT_FOUND) {
-		f->page->next = f->collection->count + f->last_slot;
+		f->page->next = (f->page->from / f->collection->count + 1) * f->collection->count + f->last_slot;
 		return ST_OUT_OF_RANGE;
 	}
 	f->last_slot = row.slot;
@@ -113,7 +114,7 @@ add_by_names(Filling *f, Buf *after)
 		uint8_t room[SHORT_NAME_MAX];
 		Slice field;
 
-		KV_TRY(table_field_at(hash, p->from - hash->count, &field));
+		KV_TRY(table_field_at(hash, p->from % hash->count, &field));
 		KV_TRY(buf_set(after, short_name(field, room)));
 	}
 	do
