@@ -36,12 +36,16 @@ collection_add(Collection *c, const Element *e)
 	return tables[c->type]->add(c, e);
 }
 
-Status
-collection_unpack_if_changed(Collection *c)
+bool
+collection_is_due_for_parts(const Collection *c)
 {
-	if (!collection_is_inline(c) || !c->was_loaded || c->type == TYPE_STREAM ||
-		(c->count <= type_limits.inline_elements && c->body.len <= INLINE_FACTOR * type_limits.inline_bytes))
-		return ST_OK;
+	return collection_is_inline(c) && c->was_loaded && c->type != TYPE_STREAM &&
+		   (c->count > type_limits.inline_elements || c->body.len > INLINE_FACTOR * type_limits.inline_bytes);
+}
+
+Status
+collection_unpack(Collection *c)
+{
 	KV_TRY(check_type(c));
 	return tables[c->type]->unpack(c);
 }

@@ -49,6 +49,10 @@ for my $key (sort keys %types) {
 	is_deeply([ $r->call($count, $key), $r->call(TTL => $key) > 0 ], [ SIZE - 2, 1 ], '... and the rest stays');
 }
 
+is($node->kvctl(qw(limit set limited: --quota 1GB))->{code}, 0, 'a quota');
+my ($parts) = cost_of([ SADD => 'limited:set', @names ], [ SPOP => 'limited:set' ]);
+is($parts, 0, '... under which a removal does not unpack, since that takes room');
+
 $r->ask(map { [ COPY => 'copy-set', "s$_" ] } 1 .. 500);
 like(($r->ask([ SINTER => map {"s$_"} 1 .. 500 ]))[0], qr/command_memory/, 'packed sets count as memory of a command');
 $node->stop;

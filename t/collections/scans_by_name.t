@@ -11,6 +11,7 @@ use Test::More;
 use FindBin;
 use lib "$FindBin::Bin/..";
 use JSON::PP;
+use List::Util qw(max);
 use Kvd::Cluster;
 use Kvd::Http;
 use Kvd::Redis;
@@ -77,10 +78,14 @@ subtest 'one node' => sub {
 		is_deeply(scan(sub { $r->call(request($scan, $_[0])) }), once(@names), "$scan gives each element once");
 		cmp_ok($parts_read->() - $before, '<', 20, '... without a point read for each');
 
+		my $largest = 0;
 		my $seen = scan(sub {
 			$node->restart and $r = Kvd::Redis->new($node->port) if $_[1] == 5;
-			$r->call(request($scan, $_[0]));
+			my $page = $r->call(request($scan, $_[0]));
+			$largest = max($largest, @{ $page->[1] } / 2);
+			$page;
 		});
+		is($largest, COUNT, '... keeps to its COUNT');
 		is_deeply(missing($seen, @names), [], '... and misses none after a restart');
 
 		# Each page comes from a transaction that has added, changed and removed elements.

@@ -15,8 +15,12 @@
 /* A walk may pass this many deleted fields and old versions, and CREDIT_OF_ROW more for each row that it visits. */
 #define CREDIT_FIRST 4096
 #define CREDIT_OF_ROW 32
-/* Each walk looks at all that a transaction has written. So it visits at least this part of as many rows. */
+/*
+ * Each walk looks at all that a transaction has written. So it visits at least this part of as many rows, but not more
+ * than a script can pass to a command.
+ */
 #define OWN_PART 8
+#define OWN_ROWS_MAX 1024
 
 typedef struct Progress {
 	/* The prefix under which the store has the rows, and what the transaction has written over them, or nullptr. */
@@ -173,7 +177,7 @@ row_walk(const RowWalk *w, Buf *after, uint64_t n)
 	}
 	if (p.own != nullptr) {
 		p.stored = p.own->base;
-		p.left = max_u64(n, t->large.parts / OWN_PART);
+		p.left = max_u64(n, min_u64(t->large.parts / OWN_PART, OWN_ROWS_MAX));
 	}
 	st = walk(w, &p, after);
 	buf_free(&p.bunch);

@@ -314,7 +314,9 @@ fill_page(Page *page, uint64_t looks, Cursor *at, Buf *after)
 	/* A small hash keeps the order of arrival, as in Redis. */
 	if (whole && c->type == TYPE_HASH && after->len == 0 && at->by_names)
 		*at = (Cursor){ .left = c->count };
-	looks = (whole ? c->count + 1 : looks) << LOOKS_GROWTH_BITS * at->restarts;
+	/* A failover makes a scan by names begin again, and programs rely on the size of its pages. */
+	looks = (whole ? c->count + 1 : looks)
+			<< LOOKS_GROWTH_BITS * (at->restarts - (at->restarts > 0 && c->type != TYPE_SET));
 	return at->by_names ? fill_by_names(page, looks, at, after) : fill_by_slots(page, looks, at);
 }
 

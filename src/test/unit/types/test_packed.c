@@ -124,7 +124,7 @@ one_command_packs_and_the_next_change_unpacks(void **state)
 		c = &p.packed.collection;
 		for (int step = 0; step < STEPS; step++)
 			change_both(&p);
-		OK(collection_unpack_if_changed(c));
+		assert_false(collection_is_due_for_parts(c));
 		assert_true(c->count > 500 && collection_is_inline(c) && p.packed.writes == 0);
 		expect_equal(&p);
 
@@ -136,7 +136,8 @@ one_command_packs_and_the_next_change_unpacks(void **state)
 			OK(remove_member(&p.parted.collection, name_of(i, room)));
 		}
 		expect_equal(&p);
-		OK(collection_unpack_if_changed(c));
+		assert_true(collection_is_due_for_parts(c));
+		OK(collection_unpack(c));
 		assert_false(collection_is_inline(c));
 		expect_equal(&p);
 		memory_parts_free(&p.packed);
