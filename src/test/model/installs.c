@@ -11,6 +11,7 @@
 
 #include "faultfs.h"
 #include "model.h"
+#include "storage/space.h"
 
 #define OUT "out"
 #define IN "in"
