@@ -17,6 +17,8 @@ use Kvd::Parts;
 use Kvd::Redis;
 use Kvd::Test;
 
+$ENV{KVD_TEST_NO_SAMPLES} = 1; # This suite counts reads.
+
 use constant { KEYS => 100, STRIDE => 200, PER_BLOCK => 5 };
 
 Kvd::Disk->or_skip;
@@ -104,10 +106,11 @@ overlaps('pipelined HGETs', sub { $redis->ask(map { [ qw(HGET asked), $_ ] } @fi
 overlaps('HGETs in MULTI', sub { $redis->ask(['MULTI'], (map { [ qw(HGET queued), $_ ] } @fields), ['EXEC']) });
 my $walk = $disk->forget->cost(sub { is_deeply({ @{ $redis->call(qw(HGETALL whole)) } }, {@pairs}, 'all fields') });
 cmp_ok($walk->{reads}, '<', KEYS / 3, 'HGETALL reads its 200 blocks in few, large pieces');
-overlaps('HSCAN', sub {
+my $scan = $disk->forget->cost(sub {
 	my %page = @{ $redis->call(qw(HSCAN scanned 0 COUNT 400))->[1] };
 	is_deeply([ @{ {@pairs} }{ keys %page }, values %page ], [ ('v' x 900) x 800 ], 'a page');
 });
+cmp_ok($scan->{reads}, '<', KEYS / 3, '... and so does HSCAN');
 overlaps('a dump of a hash', sub { is($node->kvctl(qw(dump --json --prefix dumped))->{code}, 0, 'kvctl dump') });
 my @members = members(map { 100 * $_ } 1 .. KEYS);
 overlaps($_->[0], sub { is($redis->call(@$_), 0, "$_->[0] finds its elements") })

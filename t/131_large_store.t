@@ -14,6 +14,8 @@ use Kvd::Parts;
 use Kvd::Redis;
 use Kvd::Test;
 
+$ENV{KVD_TEST_NO_SAMPLES} = 1; # This suite counts reads.
+
 Kvd::Disk->or_skip;
 
 subtest 'a start knows the deadlines without reading the tables' => sub {

@@ -17,6 +17,8 @@ use Kvd::Disk;
 use Kvd::Redis;
 use Kvd::Test;
 
+$ENV{KVD_TEST_NO_SAMPLES} = 1; # This suite counts reads.
+
 use constant { FILES => 4000, VALUE_BYTES => 48_000, LOOK_PAUSE_S => 2 };
 
 plan skip_all => 'the counters need Linux' if !-r '/proc/self/io';

@@ -16,6 +16,8 @@ use Kvd::Mix;
 use Kvd::Redis;
 use Kvd::Test;
 
+$ENV{KVD_TEST_NO_SAMPLES} = 1; # This suite counts reads.
+
 # The worker looks for deleted keys at most every two seconds, and naps for one.
 use constant { LOOK_S => 3.2, TABLES => 200 };
 

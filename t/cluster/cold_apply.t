@@ -13,6 +13,8 @@ use Kvd::Disk;
 use Kvd::Redis;
 use Kvd::Test;
 
+$ENV{KVD_TEST_NO_SAMPLES} = 1; # This suite counts reads.
+
 use constant COUNTERS => 3000;
 
 Kvd::Disk->or_skip;

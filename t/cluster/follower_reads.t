@@ -28,7 +28,7 @@ sub read_by { my ($way, @all) = @_; return by_way($follower, $way, sub { map { v
 $_->call(qw(SELECT 1)) for $writer, $c;
 $writer->ask([qw(SET k v EX 1000)], [ 'SET', 'large', $large ], [ 'HSET', 'h', 1 .. 2000 ], [qw(RPUSH l a b)],
 	[qw(ZADD z 1 a)], [qw(SADD s a)], [qw(XADD x 1-1 a b)], [qw(PFADD p a b)], [qw(HEXPIRE h 1000 FIELDS 1 1)]);
-my @reads = map { [split] } 'GET k', 'GET large', 'GET absent', 'GET h', 'MGET k absent', 'HGETALL h', 'HSCAN h 0',
+my @reads = map { [split] } 'GET k', 'GET large', 'GET absent', 'GET h', 'MGET k absent', 'HGETALL h', 'SSCAN s 0',
 	'LRANGE l 0 -1', 'ZRANGE z 0 -1', 'SMEMBERS s', 'XRANGE x - +', 'XINFO STREAM x', 'PFCOUNT p', 'TYPE z', 'DUMP l',
 	'PEXPIRETIME k', 'HPEXPIRETIME h FIELDS 1 1', 'GETRANGE large 5 9';
 is_deeply([ by_way($follower, 'confirmed 1', sub { $c->ask($_) }) ], [ $writer->ask($_) ], "@$_") for @reads;

@@ -17,6 +17,8 @@ use Kvd::Rdb qw(must);
 use Kvd::Redis;
 use Kvd::Shards;
 
+$ENV{KVD_TEST_NO_SAMPLES} = 1; # This suite counts reads.
+
 use constant MB => 1 << 20;
 
 Kvd::Disk->or_skip;

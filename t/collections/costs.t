@@ -13,6 +13,8 @@ use Kvd::Parts;
 use Kvd::Redis;
 use Kvd::Test;
 
+$ENV{KVD_TEST_NO_SAMPLES} = 1; # This suite counts reads.
+
 my ($node, $c, $r);
 
 sub start

@@ -32,9 +32,9 @@ sub fill
 
 sub restart_with
 {
-	my ($setting) = @_;
+	my @settings = @_;
 	$node->stop;
-	wait_for_channels($node->start(args => [ -c => $setting ]));
+	wait_for_channels($node->start(args => [ map { (-c => $_) } @settings ]));
 	$c = Kvd::Redis->new($node->port);
 	return;
 }
@@ -96,7 +96,7 @@ is(scalar @{ $c->call(qw(XAUTOCLAIM stream three other 0 0 COUNT), N, 'JUSTID')-
 is($node->kvctl(verify => $_)->{code}, 0, "the structure of $_ is sound") for qw(c d lex sadd rpush stream);
 
 say_why('without room for temporary files');
-restart_with('disk_reserve=1000GB');
+restart_with('disk_reserve=1000GB', 'command_memory=4MB');
 like($c->call(qw(ZREMRANGEBYSCORE zadd -inf), N - 10), qr/\(command_memory\).* raise that setting/,
 	'the refusal says what to do');
 is($c->call(qw(ZCARD zadd)), N, '... and nothing has changed');

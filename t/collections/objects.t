@@ -13,6 +13,8 @@ use Kvd::Limits;
 use Kvd::Redis;
 use Kvd::Test;
 
+$ENV{KVD_TEST_NO_SAMPLES} = 1; # This suite counts reads.
+
 my ($node, $r);
 
 # How much a metric rises for each of n steps. In a step, # is its number. Each request goes by itself.

@@ -13,6 +13,8 @@ use lib "$FindBin::Bin/..";
 use Kvd::Redis;
 use Kvd::Test;
 
+$ENV{KVD_TEST_NO_SAMPLES} = 1; # This suite counts reads.
+
 use constant N => 600;
 
 seed();

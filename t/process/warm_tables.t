@@ -12,6 +12,8 @@ use lib "$FindBin::Bin/..";
 use Kvd::Redis;
 use Kvd::Test;
 
+$ENV{KVD_TEST_NO_SAMPLES} = 1; # This suite counts reads.
+
 use constant { KEYS => 4000, BLOCKS => 200 };
 
 sub value { my ($prefix, $n) = @_; return sprintf('%s%09d', $prefix, $n) x 25 }

@@ -14,6 +14,8 @@ use Kvd::Test;
 use Kvd::Proto qw(:all);
 use Kvd::Redis;
 
+$ENV{KVD_TEST_NO_SAMPLES} = 1; # This suite counts reads.
+
 my $sanitized = ($ENV{KVD_BUILD} // '') =~ /address/;
 my $node = Kvd::Test->new('main')->init(stuck_timeout => $sanitized ? '50s' : '5s')->start;
 sub connection { return Kvd::Redis->new($node->port) }

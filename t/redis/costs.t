@@ -15,6 +15,8 @@ use CommandCosts;
 use Kvd::Redis;
 use Kvd::Test;
 
+$ENV{KVD_TEST_NO_SAMPLES} = 1; # This suite counts reads.
+
 use constant { SMALL => 300, LARGE => 30_000, FACTOR => 3, SAMPLES => 4, BLOCKS_OF_LOOKUP => 6 };
 
 my %GROWS = (
@@ -26,6 +28,7 @@ my %GROWS = (
 my %SLACK = ('bytes of log' => 1500, parts => 20, blocks => 60, 'bytes from files' => 32_768);
 
 $ENV{KVD_TEST_PATHS} = 'unlimited'; # a request that is put back reads twice
+$ENV{KVD_TEST_TYPE_LIMITS} = 128;   # The small collections are not packed, so both sizes have the same form.
 my @nodes = map { Kvd::Test->new("size$_")->init(pool_backends => 1, block_cache_size => '64MB')->start } SMALL, LARGE;
 wait_for_channels(@nodes);
 

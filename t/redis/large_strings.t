@@ -18,6 +18,8 @@ use Kvd::Parts;
 use Kvd::Redis;
 use Kvd::Test;
 
+$ENV{KVD_TEST_NO_SAMPLES} = 1; # This suite counts reads.
+
 use constant { MB => 1 << 20, TIMES => 100 };
 
 srand Kvd::Test::seed();

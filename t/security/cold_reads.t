@@ -11,6 +11,8 @@ use Kvd::Disk;
 use Kvd::Production;
 use Kvd::Redis;
 
+$ENV{KVD_TEST_NO_SAMPLES} = 1; # This suite counts reads.
+
 Kvd::Production->or_skip;
 my $cluster = Kvd::Production->new(proxy => 0, settings => { hash_check_interval => 0, follower_reads => 'forward' });
 $_->{disk} = Kvd::Disk->new for $cluster->nodes;

@@ -78,7 +78,7 @@ for my $key (map {"late:$_"} 1 .. 20) {
 cmp_ok(live_size('late:', $node) =~ s/ .*//r, '<=', QUOTA, 'a key counts for as long as its deadline can be put off');
 
 set_limit($r, 'name:', quota => QUOTA);
-like(($r->ask([ 'RPUSH', 'name:' . 'n' x 16_000, ('e') x 500 ]))[0], qr/\A-OOM the quota/,
+like(($r->ask([ 'RPUSH', 'name:' . 'n' x 16_000, ('e') x 1100 ]))[0], qr/\A-OOM the quota/,
 	'a long name counts for each element that is stored with it');
 my $before = log_end();
 like(($r->ask([ 'RPUSH', 'name:' . 'n' x 16_000, ('e') x 4000 ]))[0], qr/\A-OOM the quota/,

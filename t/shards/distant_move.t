@@ -14,6 +14,8 @@ use Kvd::Disk;
 use Kvd::Redis;
 use Kvd::Shards;
 
+$ENV{KVD_TEST_NO_SAMPLES} = 1; # This suite counts reads.
+
 Kvd::Disk->or_skip;
 my ($links, %cluster) = Kvd::Shards::clusters(a => 1, b => 1);
 my ($source, $target) = map { $_->nodes } @cluster{qw(a b)};

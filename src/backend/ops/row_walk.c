@@ -58,7 +58,7 @@ static Status
 copy_row(Progress *p, const Entry *e)
 {
 	Slice name = slice_after(e->key, p->stored.len + 1);
-	const uint32_t lengths[] = { (uint32_t) name.len, (uint32_t) e->value.len };
+	uint8_t lengths[8];
 	TxnPart own;
 
 	p->credit += CREDIT_OF_ROW;
@@ -67,6 +67,8 @@ copy_row(Progress *p, const Entry *e)
 		return ST_OK;
 	}
 	p->left--;
+	put_u32(lengths, (uint32_t) name.len);
+	put_u32(lengths + 4, (uint32_t) e->value.len);
 	KV_TRY(buf_append(&p->bunch, lengths, sizeof lengths));
 	KV_TRY(buf_append_slice(&p->bunch, name));
 	return buf_append_slice(&p->bunch, e->value);
@@ -99,13 +101,10 @@ static Status
 visit_bunch(const RowWalk *w, Progress *p)
 {
 	for (Reader r = reader_of(p->bunch.data, p->bunch.len); reader_left(&r) > 0;) {
-		uint32_t lengths[2];
-		Slice name;
-		Status st;
+		uint32_t name_len = read_u32(&r), part_len = read_u32(&r);
+		Slice name = read_bytes(&r, name_len);
+		Status st = w->visit(w->arg, name, read_bytes(&r, part_len));
 
-		memcpy(lengths, read_bytes(&r, sizeof lengths).data, sizeof lengths);
-		name = read_bytes(&r, lengths[0]);
-		st = w->visit(w->arg, name, read_bytes(&r, lengths[1]));
 		if (st == ST_OUT_OF_RANGE)
 			KV_TRY(buf_set(&p->reached, name));
 		KV_TRY(st);
