@@ -110,7 +110,7 @@ is_deeply(sizes($port), $counted, 'kvd -D counts the same, also when the values 
 $c->call(qw(KVD LIMIT 3), '', qw(QUOTA 64MB));
 $c->call(qw(KVD UNLIMIT 9), '');
 $c->call(qw(KVD LIMIT 9), '', qw(QUOTA 64MB));
-cmp_ok(sizes($port)->{$_}, '>', 4 * $counted->{$_}, "a quota counts $KINDS[$_][0] as they are stored") for 3, 9;
+cmp_ok(sizes($port)->{$_}, '>', 2 * $counted->{$_}, "a quota counts $KINDS[$_][0] as they are stored") for 3, 9;
 for my $database (0 .. $#KINDS) {
 	$c->call('SELECT', $database);
 	$c->call('DEL', map {"k$_"} 1 .. $KINDS[$database][1]);

@@ -26,6 +26,7 @@ sub denials { return scalar grep {/user tenant is confined to quotas and caches/
 say_why('Fields that exist may get a TTL, and may count on.');
 set_limit($r, 'q:', quota => QUOTA);
 must($r, [qw(HSET q:small a 9 b 9 c 9 d 9)], [ qw(HSET q:large), map { ("f$_", 9) } 1 .. FIELDS ], [qw(SET q:fill v)]);
+must($r, [qw(HSET q:large unpacked 1)]);
 must($r, [ qw(RPUSH q:jobs), 1 .. 600 ], [ qw(ZADD q:due), map { ($_, $_) } 1 .. 200 ], [qw(MSET q:n 9 q:m 9)]);
 must($r, [ qw(APPEND q:fill), 'v' x (QUOTA - limit_of($r, 'q:')->{size}) ]);
 is(refusals($r->ask([split])), 1, "$_ is refused")
