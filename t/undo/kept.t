@@ -116,7 +116,7 @@ subtest 'a restore that takes long' => sub {
 	};
 	my $delete_list = sub {
 		write_mb($node, 'fill:', 1);
-		$redis->call(RPUSH => 'list', 1 .. 1000);
+		$redis->call(RPUSH => 'list', 1 .. 1100); # A packed list would have no parts to copy.
 		my $version = $node->client->put('last', 'x')->{version};
 		$redis->call(DEL => 'list');
 		return $version;
