@@ -101,7 +101,8 @@ LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
 			st = damage_head(c, data + at);
 		else
 			memory_parts_damage(&m, data + at);
-	is_sound = st == ST_OK && collection_verify(c, &parts) == ST_OK;
+	/* Too low a number of stale slots shows only in the number of parts. */
+	is_sound = st == ST_OK && collection_verify(c, &parts) == ST_OK && (!c->is_slotless || parts == m.live);
 	if (st == ST_OK)
 		st = read_and_change(c);
 	FUZZ_CHECK(st == ST_OK || (st == ST_CORRUPT && !is_sound));
