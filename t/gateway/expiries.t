@@ -101,6 +101,14 @@ subtest 'a cache of single keys' => sub {
 	answer_to($quiet, qw(GET old:3));
 	$quiet->send_bytes(Kvd::Redis::encoded(qw(PEXPIRE old:3 1)));
 	is_invalidated($quiet, 'old:3', 'with NOLOOP, so does a deadline that the client has set');
+
+	answer_to($quiet, qw(GET old:5));
+	my $point = Kvd::StopPoint->new(insert => 'any');
+	$quiet->send_bytes(Kvd::Redis::encoded(qw(PEXPIRE old:5 1)));
+	$point->wait_held;
+	select undef, undef, undef, 0.01;
+	$point->release;
+	is_invalidated($quiet, 'old:5', '... also if it has passed before the write is in the log');
 };
 
 subtest 'while the leader scans' => sub {

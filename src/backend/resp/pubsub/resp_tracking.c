@@ -474,11 +474,18 @@ record_deadline(struct RespTracking *t, const Event *e)
 		remote_set_due(&t->remote, key->deadline);
 }
 
+/* A deadline that has passed before its write is applied deletes the key, and no expiry follows. */
+static bool
+is_expiry(const Event *e)
+{
+	return e->kind == EVENT_EXPIRE || (e->kind == EVENT_DELETE && e->cause == CAUSE_EXPIRE);
+}
+
 void
 resp_tracking_event(RespClient *k, const Event *e)
 {
 	struct RespTracking *t = k->tracking;
-	bool is_own = t->o.noloop && e->kind != EVENT_EXPIRE && own_writes_have(&t->own, e->entry.version);
+	bool is_own = t->o.noloop && !is_expiry(e) && own_writes_have(&t->own, e->entry.version);
 	bool tells_deadline = t->remote.times_expiry && (is_own || e->kind == EVENT_EXPIRE);
 	Slice entry;
 
