@@ -72,15 +72,16 @@ SKIP: {
 const [port, password, stop] = process.argv.slice(2);
 const redis = new (require('ioredis'))({ host: '127.0.0.1', port, password, maxRetriesPerRequest: null });
 const calls = [];
-let failed = 0;
+const errors = [];
 redis.on('error', () => {});
 redis.on('connect', () => console.log('connected'));
 const timer = setInterval(async () => {
-	calls.push(redis.incr('n').catch(() => failed++));
+	calls.push(redis.incr('n').catch((e) => errors.push(e.message)));
 	if (!require('fs').existsSync(stop)) return;
 	clearInterval(timer);
 	await Promise.all(calls);
-	console.log(`${failed} failed`);
+	// A write that is under way when the server ends gets an error, so that the library does not repeat it.
+	console.log('errors:', errors.filter((text) => !text.includes('the server closes this connection')));
 	redis.disconnect();
 }, 20);
 END
@@ -98,7 +99,7 @@ END
 	$s->restart('--requirepass', PASSWORD) for 1 .. 2;
 	spew($stop, '');
 	Kvd::Test::wait_for($pid, 120);
-	like(slurp($out), qr/^0 failed/m, 'ioredis with a password loses no command in a crash and two restarts');
+	like(slurp($out), qr/^errors: \[\]/m, 'ioredis with a password gets no error from the starts after a crash and stops');
 	$s->stop;
 }
 
