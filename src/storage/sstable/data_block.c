@@ -181,7 +181,7 @@ data_get(Slice block, Slice key, uint64_t version, Entry *out)
 	if (!data_view(&v, block) || !data_restart_find(&v, key, version, &restart))
 		return ST_CORRUPT;
 	for (p = data_restart(&v, restart, &value_at); p < v.limit; p = e.next, value_at += e.value_len) {
-		size_t n, m = 0;
+		size_t m;
 
 		if (!data_entry(&v, p, &e) || e.shared > before_len)
 			return ST_CORRUPT;
@@ -192,9 +192,7 @@ data_get(Slice block, Slice key, uint64_t version, Entry *out)
 			continue;
 		if (e.shared < matched)
 			return ST_NOT_FOUND;
-		n = key.len - matched < e.unshared ? key.len - matched : e.unshared;
-		while (m < n && e.delta[m] == key.data[matched + m])
-			m++;
+		m = key_common(slice_of(e.delta, e.unshared), slice_after(key, matched), 0);
 		matched += m;
 		if (m == e.unshared && matched == key.len) {
 			if (!data_entry_fill(&v, &e, value_at, out))

@@ -56,6 +56,10 @@ data_restart(const DataView *v, uint32_t i, uint32_t *value_at)
 static inline const uint8_t *
 varint_skip(const uint8_t *p, const uint8_t *end)
 {
+	uint64_t last = end - p >= 8 ? ~get_u64(p) & UINT64_C(0x8080808080808080) : 0;
+
+	if (last != 0)
+		return p + __builtin_ctzll(last) / 8 + 1;
 	while (p < end)
 		if (*p++ < 0x80)
 			return p;
@@ -107,7 +111,7 @@ entry_tail(const DataView *v, const uint8_t *p, EntryView *e)
 }
 
 /* All of *e but the value lies inside the entries when this is true. */
-static inline bool
+static inline __attribute__((always_inline)) bool
 data_entry(const DataView *v, const uint8_t *p, EntryView *e)
 {
 	if ((p = entry_head(v, p, e)) == NULL || (p = varint_skip(p, v->limit)) == NULL)

@@ -248,6 +248,29 @@ head_of(const IndexView *v, uint32_t i)
 	return head_at(v->heads + (size_t) i * HEAD_BYTES);
 }
 
+/* Is item i before (rest, version)? Its three numbers are decoded only if its key is the same. False: malformed. */
+static bool
+item_is_before(const IndexView *v, uint32_t i, Slice rest, uint64_t version, bool *before)
+{
+	uint32_t at = get_u32(v->offsets + (size_t) i * 4), to = get_u32(v->offsets + (size_t) i * 4 + 4);
+	uint64_t sep_version;
+	BlockHandle child;
+	Slice suffix;
+	int numbers = 0, c;
+
+	if (to > v->items_len)
+		return false;
+	while (numbers < 3 && at < to)
+		numbers += v->items[at++] < 0x80;
+	if (numbers < 3)
+		return false;
+	c = key_cmp(slice_of(v->items + at, to - at), rest);
+	if (c == 0 && !index_item(v, i, &suffix, &sep_version, &child))
+		return false;
+	*before = c != 0 ? c < 0 : sep_version > version;
+	return true;
+}
+
 /* First item at or after lo that is at or after (rest, version), which has the head `want`. */
 static bool
 search_items(const IndexView *v, uint32_t lo, uint64_t want, Slice rest, uint64_t version, uint32_t *out)
@@ -255,15 +278,8 @@ search_items(const IndexView *v, uint32_t lo, uint64_t want, Slice rest, uint64_
 	for (uint32_t hi = v->n, mid = lo; lo < hi; mid = lo + (hi - lo) / 2) { /* lo first: heads are seldom equal */
 		bool before = false;
 
-		if (head_of(v, mid) == want) {
-			Slice suffix;
-			uint64_t sep_version;
-			BlockHandle child;
-
-			if (!index_item(v, mid, &suffix, &sep_version, &child))
-				return false;
-			before = entry_cmp(suffix, sep_version, rest, version) < 0;
-		}
+		if (head_of(v, mid) == want && !item_is_before(v, mid, rest, version, &before))
+			return false;
 		if (before)
 			lo = mid + 1;
 		else
