@@ -210,9 +210,10 @@ take_op(void *arg, const Op *op)
 			guess(p, op->key);
 		return true;
 	}
-	if (op->kind != OP_PUT || !part_key_parse(op->key, &part))
+	if (op->kind != OP_PUT || (p->added.len > 0 && slice_has_prefix(op->key, slice_buf(&p->added))) ||
+		!part_key_parse(op->key, &part))
 		return true;
-	if (part_head_key(op->key, &p->scratch) != ST_OK)
+	if (part_head_key(op->key, &p->scratch) != ST_OK || buf_set(&p->added, part.prefix) != ST_OK)
 		return false;
 	sweep_plan_has_parts(p, slice_buf(&p->scratch));
 	sweep_plan_add(p, slice_buf(&p->scratch), 0);
@@ -228,6 +229,7 @@ sweep_plan_follow(SweepPlan *p)
 		p->read = wal_gate_from();
 		p->guesses = GUESSES_MAX;
 	}
+	buf_clear(&p->added);
 	if (p->read == 0 || !recent_log_follow(p->read, applied, take_op, p))
 		p->all_due = p->earliest = 0;
 	p->read = applied;

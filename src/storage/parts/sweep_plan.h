@@ -68,6 +68,8 @@ typedef struct SweepPlan {
 	size_t left;
 	/* True if later ranges of this pass may overlap the current one. */
 	bool overlaps;
+	/* The prefix of the last part whose key sweep_plan_follow() has added. The next parts mostly have the same. */
+	Buf added;
 	Buf scratch;
 } SweepPlan;
 
