@@ -41,6 +41,23 @@ take_byte(RespAnswerScan *scan, uint8_t byte)
 	}
 }
 
+/* Returns the offset after the whole strings that begin at `at`. Most bytes of large answers are passed here. */
+static size_t
+after_strings(Slice answers, size_t at)
+{
+	while (at < answers.len && answers.data[at] == '$') {
+		size_t i = at + 1, length = 0;
+
+		while (i < answers.len && answers.data[i] >= '0' && answers.data[i] <= '9')
+			length = length * 10 + (size_t) (answers.data[i++] - '0');
+		if (answers.len - i < 4 || length > answers.len - i - 4 || answers.data[i] != '\r' ||
+			answers.data[i + 1] != '\n')
+			break;
+		at = i + length + 4;
+	}
+	return at;
+}
+
 /* Advances *at and the scan past the next repeat word, and returns the word's length. Returns 0 at the end. */
 static size_t
 pass_next_word(RespAnswerScan *scan, Slice answers, size_t *at)
@@ -53,6 +70,8 @@ pass_next_word(RespAnswerScan *scan, Slice answers, size_t *at)
 
 		now.string_left -= skipped;
 		i += skipped;
+		if (now.place == SCAN_BETWEEN_LINES)
+			i = after_strings(answers, i);
 		if (i == answers.len)
 			break;
 		if (now.place == SCAN_BETWEEN_LINES && answers.data[i] == '-')
