@@ -10,7 +10,7 @@ use Bench;
 use BenchRedis;
 
 our @EXPORT = qw(start_kvd_replicas start_kvd_shards start_redis_replicas start_redis_shards secure_settings
-	serve_redis_clients require_login);
+	serve_redis_clients require_login start_kvd_gateway);
 
 use constant { NODES => 3, SLOTS => 16_384, USER => 'app', PASSWORD => 'only-for-this-benchmark' };
 
@@ -47,6 +47,17 @@ sub start_kvd_replicas
 	my @nodes = start_cluster(NODES, secure_settings(), @_);
 	my $leader = find_leader(@nodes);
 	return require_login($leader, grep { $_ != $leader } @nodes);
+}
+
+# It runs on the programs' machine, so only its links to the nodes have TLS.
+sub start_kvd_gateway
+{
+	my (@nodes) = @_;
+	my $gateway = { port => free_port(), dir => "$tmp/gateway", login => [ USER, PASSWORD ] };
+	my $uri = 'kvs://' . join(',', map {"127.0.0.1:$_->{port}"} @nodes) . '/?sslrootcert=' . certificate() . '.pem';
+	$gateway->{pid} = spawn_process("$tmp/gateway.log", $Bench::kvd, '--gateway', $uri, '-p', $gateway->{port});
+	wait_until('the gateway', 60, sub { eval { output_of(redis_cli($gateway, 'DBSIZE')) =~ /\A\d/ } });
+	return $gateway;
 }
 
 sub start_kvd_shards

@@ -36,12 +36,12 @@ cmp_ok($_, '>', 0, '... and a CPU time') for $redis_cpu, $kvd_cpu;
 
 SKIP: {
 	my $why = tls_missing();
-	skip $why, 3 if $why;
+	skip $why, 4 if $why;
 	$r = run_command({ timeout => 300 }, $bench, qw(--server redis-server --client redis-benchmark),
-		'--rows', 'follget,shardset', qw(--runs 1 --seconds 0.05 --scale 0.002));
+		'--rows', 'follget,gateset,shardset', qw(--runs 1 --seconds 0.05 --scale 0.002));
 	is($r->{code}, 0, 'a short run with replicas and with shards') or diag $r->{err};
 	like($r->{out}, qr/^\| $_, 50 clients \|(?: [\d,.]+ \|){5}$/m, '... fills each cell')
-		for 'at a follower: GET', 'three shards: SET';
+		for 'at a follower: GET', 'at a gateway: SET', 'three shards: SET';
 }
 
 done_testing;
