@@ -217,6 +217,11 @@ my %constants = (
 		[ map {"include/backend/calls.h $_"} qw(CALLS_BEFORE_LOGIN_MAX CALL_BEFORE_LOGIN_BYTES) ],
 	'caches and quotas; the prefix of one' =>
 		[ map {"include/storage/size_limit.h $_"} qw(SIZE_LIMITS_MAX SIZE_LIMIT_PREFIX_MAX) ],
+	'JSON document; its nesting' => [ 'include/types/json_document.h KV_VALUE_MAX - JSON_HEAD_BYTES',
+		'include/types/json_value.h JSON_DEPTH_MAX' ],
+	'JSON path; its steps; its nested filters; its regular expressions' =>
+		[ map {"include/types/json_path.h JSON_PATH_${_}_MAX"} qw(BYTES STEPS NESTING PATTERNS) ],
+	'parts of a regular expression in a JSON path' => ['include/types/regex.h REGEX_PROGRAM_MAX'],
 	'nodes of a cluster' => ['include/replication/membership.h MEMBERSHIP_NODES_MAX'],
 	'ranges of a shard' => ['include/shard/ownership.h OWNERSHIP_RANGES_MAX'],
 	'times that data moves back to a shard' => ['include/shard/ownership.h OWNERSHIP_BASES_MAX - 16'],

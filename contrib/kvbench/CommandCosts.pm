@@ -28,6 +28,12 @@ GETBIT bits @00
 BITFIELD_RO bits GET u8 @00
 (GETRANGE SUBSTR BITCOUNT) bits @0 @9
 LCS key1 key2
+JSON.GET doc
+(JSON.GET JSON.MGET JSON.TYPE JSON.RESP JSON.ARRLEN) doc $.list
+(JSON.OBJKEYS JSON.OBJLEN) doc $
+JSON.STRLEN doc $.text
+JSON.ARRINDEX doc $.list 3
+JSON.DEBUG MEMORY doc
 (HGET HEXISTS HSTRLEN HMGET) hash m@
 (HLEN HRANDFIELD) hash
 (HTTL HPTTL HEXPIRETIME HPEXPIRETIME) hash FIELDS 1 m@
@@ -95,6 +101,14 @@ MSETEX 1 new# VALUE EX 1000 <= DEL new#
 SET new# VALUE => (DEL UNLINK GETDEL DELEX) new#
 SET new# VALUE => DELIFEQ new# VALUE
 GETEX key@ EX 1000000
+(JSON.SET JSON.MSET JSON.MERGE) new# $ DOCUMENT <= DEL new#
+(JSON.SET JSON.NUMINCRBY JSON.NUMMULTBY) doc $.number 1
+JSON.TOGGLE doc $.flag
+JSON.STRAPPEND doc $.text "x" <= JSON.SET doc $ DOCUMENT
+JSON.ARRAPPEND doc $.list # <= JSON.SET doc $ DOCUMENT
+JSON.ARRINSERT doc $.list 0 # <= JSON.SET doc $ DOCUMENT
+JSON.SET new# $ DOCUMENT => (JSON.DEL JSON.FORGET JSON.CLEAR JSON.ARRPOP) new# $.list <= DEL new#
+JSON.SET new# $ DOCUMENT => JSON.ARRTRIM new# $.list 0 1 <= DEL new#
 (INCR DECR) counter
 (INCRBY DECRBY INCRBYFLOAT) counter 2
 INCREX counter BYINT 2 LBOUND 0 SATURATE
@@ -193,6 +207,7 @@ our %WITHOUT_ROW = (
 
 my $SCRIPT = "return redis.call('GET', KEYS[1])";
 my %WORDS = (VALUE => 'v' x 100, SCRIPT => $SCRIPT, DIGEST_OF_SCRIPT => sha1_hex($SCRIPT),
+	DOCUMENT => '{"number":1,"flag":true,"list":[1,2,3],"text":"' . 'v' x 100 . '"}',
 	WALK => "return #redis.call('HGETALL', KEYS[1])");
 my $LIBRARY = "#!lua name=costs\nredis.register_function{function_name = 'read', flags = {'no-writes'}, "
 	. "callback = function(KEYS) $SCRIPT end}";
@@ -205,7 +220,7 @@ sub rows_of
 	return map {
 		my ($before, $request, $after) = /\A(?:(.*) => )?(.*?)(?: <= (.*))?\z/;
 		+{ %traits, before => $before, request => $request, after => $after,
-			command => lc $request =~ s/\A(OBJECT|MEMORY|XINFO|XGROUP) /$1|/r =~ s/ .*//r };
+			command => lc $request =~ s/\A(OBJECT|MEMORY|JSON\.DEBUG|XINFO|XGROUP) /$1|/r =~ s/ .*//r };
 	} @lines;
 }
 
@@ -264,6 +279,7 @@ sub fill
 		[ qw(PFADD distinct), 1 .. 20_000 ],
 		[ 'MSET', bits => $noise, text => 't' x (5 * $n), zeros => "\0" x (20 * $n) ],
 		$has_lua ? ([ qw(SCRIPT LOAD), $SCRIPT ], [ qw(FUNCTION LOAD REPLACE), $LIBRARY ]) : ();
+	eval { $self->call(qw(JSON.SET doc $), $WORDS{DOCUMENT}) } // $@ =~ /unknown command/ or die $@;
 	($self->{payload}) = $self->call(qw(DUMP key1)) =~ /\A\$\d+\r\n(.*)\r\n\z/s;
 	return $self;
 }

@@ -50,7 +50,25 @@ sub collections
 	} @{ $known{$kind} };
 }
 
+# A document of about this size: an object of records with 100 bytes each.
+sub document
+{
+	my ($bytes) = @_;
+	my $record = '"r%04d":{"id":%d,"name":"%s","price":%.2f,"tags":["a","b"],"sold":false}';
+	return '{' . join(',', map { sprintf $record, $_, rand 1e6, text(24), rand 100 } 1 .. $bytes / 100) . '}';
+}
+
+sub documents
+{
+	my ($kind, $count, $bytes) = @_;
+	$known{$kind} = [ uuids($count) ];
+	return map { [ 'JSON.SET', $_, '$', document($bytes) ] } @{ $known{$kind} };
+}
+
 my %DATA = (
+	kilobyte => sub { strings('kilobyte', 2000, 1000, 1001) },
+	'small JSON' => sub { documents('small JSON', 2000, 1000) },
+	'large JSON' => sub { documents('large JSON', 50, 100_000) },
 	small => sub { strings('small', 20_000, 50, 200) },
 	medium => sub { strings('medium', 1000, 5000, 30_000) },
 	large => sub { strings('large', 24, 300_000, 1_000_000) },
@@ -94,6 +112,12 @@ our @ROWS = (
 	row('GET of 300 kB to 1 MB', 3, 'large', sub { [ GET => any('large') ] }, steps => 200),
 	row('SET of 300 kB to 1 MB', 2, 'large',
 		sub { [ SET => any('large'), text(300_000 + rand 700_000) ] }, steps => 48),
+	row('GET of 1 kB', 3, 'kilobyte', sub { [ GET => any('kilobyte') ] }),
+	row('JSON.GET of 1 kB', 3, 'small JSON', sub { [ 'JSON.GET', any('small JSON') ] }),
+	row('SET of 1 kB', 3, 'kilobyte', sub { [ SET => any('kilobyte'), text(1000) ] }),
+	row('JSON.SET of 1 kB', 3, 'small JSON', sub { [ 'JSON.SET', any('small JSON'), '$', document(1000) ] }),
+	row('JSON.GET of one field of 100 kB', 2, 'large JSON',
+		sub { [ 'JSON.GET', any('large JSON'), sprintf '$.r%04d.name', 1 + rand 1000 ] }, steps => 800),
 	row('SCAN of 1,000 keys', 2, 'small', sub { [qw(SCAN 0 COUNT 1000)] }, steps => 400),
 	row('HGETALL of 10 fields', 8, 'object', sub { [ HGETALL => any('object') ] }),
 	row('HSET of one field of 10', 6, 'object',

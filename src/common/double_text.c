@@ -23,6 +23,9 @@
 #define PLAIN_DECIMALS_MAX 6
 /* A number whose decimal exponent is at most this far from 0 is printed without an exponent. */
 #define PLAIN_EXPONENT_MAX 3
+/* In a JSON document, a number with a decimal exponent in this range is printed without it. */
+#define JSON_EXPONENT_MIN (-5)
+#define JSON_EXPONENT_MAX 15
 
 /* A decimal number, whose value is `digits` times 10 to the power of `scale`. */
 typedef struct Decimal {
@@ -85,6 +88,38 @@ put_zeros(char *to, int n)
 	return to + n;
 }
 
+/* REQUIRES a finite number above 0. The digits do not end in a zero. */
+static Decimal
+find_fewest(double d)
+{
+	Decimal x;
+
+	KV_DEBUG_ASSERT(d > 0);
+	if (!find_short(d, &x))
+		x = find_by_trying(d);
+	for (; x.digits % 10 == 0; x.digits /= 10)
+		x.scale++;
+	return x;
+}
+
+/* Writes n digits with a point, so that the first stands for 10 to the power of `exponent`, which is below n - 1. */
+static char *
+put_fraction(char *to, const char *digits, int n, int exponent)
+{
+	if (exponent < 0)
+		return put(put_zeros(put(to, "0.", 2), -exponent - 1), digits, n);
+	return put(put(put(to, digits, exponent + 1), ".", 1), digits + exponent + 1, n - exponent - 1);
+}
+
+/* Writes n digits and an exponent. `plus` says whether a positive exponent has a sign. */
+static char *
+put_scientific(char *to, const char *digits, int n, int exponent, bool plus)
+{
+	to = n > 1 ? put_fraction(to, digits, n, 0) : put(to, digits, 1);
+	to = put(to, "e+", plus && exponent >= 0 ? 2 : 1);
+	return to + integer_format(exponent, to);
+}
+
 /*
  * Writes `d` with the fewest digits that give it again, and returns the end of the text. REQUIRES a finite number above
  * 0.
@@ -93,28 +128,14 @@ static char *
 put_fewest(char *to, double d)
 {
 	char digits[INTEGER_TEXT_MAX];
-	int n, exponent;
-	Decimal x;
+	Decimal x = find_fewest(d);
+	int n = (int) integer_format_u64(x.digits, digits), exponent = x.scale + n - 1;
 
-	KV_DEBUG_ASSERT(d > 0);
-	if (!find_short(d, &x))
-		x = find_by_trying(d);
-	for (; x.digits % 10 == 0; x.digits /= 10)
-		x.scale++;
-	n = (int) integer_format_u64(x.digits, digits);
-	exponent = x.scale + n - 1;
 	if (x.scale >= 0 && x.scale <= PLAIN_ZEROS_MAX)
 		return put_zeros(put(to, digits, n), x.scale);
-	if (x.scale < 0 && (-x.scale <= PLAIN_DECIMALS_MAX || abs(exponent) <= PLAIN_EXPONENT_MAX)) {
-		if (exponent < 0)
-			return put(put_zeros(put(to, "0.", 2), -exponent - 1), digits, n);
-		return put(put(put(to, digits, exponent + 1), ".", 1), digits + exponent + 1, -x.scale);
-	}
-	*to++ = digits[0];
-	if (n > 1)
-		to = put(put(to, ".", 1), digits + 1, n - 1);
-	to = put(to, exponent < 0 ? "e-" : "e+", 2);
-	return put(to, digits, (int) integer_format_u64((uint64_t) abs(exponent), digits));
+	if (x.scale < 0 && (-x.scale <= PLAIN_DECIMALS_MAX || abs(exponent) <= PLAIN_EXPONENT_MAX))
+		return put_fraction(to, digits, n, exponent);
+	return put_scientific(to, digits, n, exponent, true);
 }
 
 Slice
@@ -134,5 +155,21 @@ double_text(double d, DoubleDigits digits, char room[DOUBLE_TEXT_MAX])
 	else
 		end = put_fewest(end, size);
 	*end = '\0';
+	return slice_of(room, (size_t) (end - room));
+}
+
+Slice
+double_json_text(double d, char room[DOUBLE_TEXT_MAX])
+{
+	char digits[INTEGER_TEXT_MAX], *end = signbit(d) ? put(room, "-", 1) : room;
+	Decimal x = d == 0 ? (Decimal){ 0 } : find_fewest(fabs(d));
+	int n = (int) integer_format_u64(x.digits, digits), exponent = x.scale + n - 1;
+
+	if (exponent < JSON_EXPONENT_MIN || exponent > JSON_EXPONENT_MAX)
+		end = put_scientific(end, digits, n, exponent, false);
+	else if (x.scale >= 0)
+		end = put(put_zeros(put(end, digits, n), x.scale), ".0", 2);
+	else
+		end = put_fraction(end, digits, n, exponent);
 	return slice_of(room, (size_t) (end - room));
 }

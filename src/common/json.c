@@ -310,14 +310,13 @@ json_whole(Json *j, bool *negative, uint64_t *out)
 	return status_fail(ST_USAGE, "expected a whole number of at most 64 bits at '%.*s'", shown(j), from);
 }
 
-/* Checks the syntax of a number, and appends it exactly as it is written. */
-static Status
-copy_number(Json *j, Buf *out)
+bool
+json_take_number(Json *j, Slice *out)
 {
 	const char *from = j->p;
 	bool good;
 
-	j->p += *j->p == '-';
+	j->p += j->p < j->end && *j->p == '-';
 	if (j->p < j->end && *j->p == '0') {
 		j->p++;
 		good = true;
@@ -333,8 +332,21 @@ copy_number(Json *j, Buf *out)
 		j->p += j->p < j->end && (*j->p == '+' || *j->p == '-');
 		good = digits(j) > 0;
 	}
-	if (good && (j->p == j->end || strchr(",]} \t\r\n", *j->p) != NULL))
-		return buf_append(out, from, (size_t) (j->p - from));
+	if (!good)
+		j->p = from;
+	*out = slice_of(from, (size_t) (j->p - from));
+	return good;
+}
+
+/* Checks the syntax of a number, and appends it exactly as it is written. */
+static Status
+copy_number(Json *j, Buf *out)
+{
+	const char *from = j->p;
+	Slice number;
+
+	if (json_take_number(j, &number) && (j->p == j->end || strchr(",]} \t\r\n", *j->p) != NULL))
+		return buf_append_slice(out, number);
 	j->p = from;
 	return status_fail(ST_USAGE, "\"%.*s\" is not a JSON number; put it in quotes to store it as text",
 					   shown(j), from);
@@ -354,8 +366,8 @@ copy_string(Json *j, Buf *memory, Buf *out)
 	return buf_append(out, from, (size_t) (j->p - from));
 }
 
-static Status
-copy_word(Json *j, Buf *out)
+Status
+json_copy_word(Json *j, Buf *out)
 {
 	static const char *const words[] = { "true", "false", "null" };
 
@@ -409,7 +421,7 @@ json_copy(Json *j, Buf *memory, Buf *out)
 		} else if (c == '-' || (c >= '0' && c <= '9')) {
 			KV_TRY(copy_number(j, out));
 		} else {
-			KV_TRY(copy_word(j, out));
+			KV_TRY(json_copy_word(j, out));
 		}
 		do {
 			if (depth == 0)

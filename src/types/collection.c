@@ -9,7 +9,7 @@
 
 static const TypeOps *const tables[TYPE_LAST + 1] = {
 	[TYPE_HASH] = &hash_type_ops, [TYPE_LIST] = &list_type_ops,     [TYPE_SET] = &set_type_ops,
-	[TYPE_ZSET] = &zset_type_ops, [TYPE_STREAM] = &stream_type_ops,
+	[TYPE_ZSET] = &zset_type_ops, [TYPE_STREAM] = &stream_type_ops, [TYPE_JSON] = &json_type_ops,
 };
 
 static Status
@@ -39,7 +39,7 @@ collection_add(Collection *c, const Element *e)
 bool
 collection_is_due_for_parts(const Collection *c)
 {
-	return collection_is_inline(c) && c->was_loaded && c->type != TYPE_STREAM &&
+	return collection_is_inline(c) && c->was_loaded && c->type != TYPE_STREAM && c->type != TYPE_JSON &&
 		   (c->count > type_limits.inline_elements || c->body.len > INLINE_FACTOR * type_limits.inline_bytes);
 }
 

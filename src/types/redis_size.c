@@ -17,6 +17,7 @@
 #include "common/coding.h"
 #include "common/integer.h"
 #include "types/collection.h"
+#include "types/json_value.h"
 #include "types/stream.h"
 
 #define SCORE_SIZE 8
@@ -92,6 +93,25 @@ size_of_large_body(const Head *h, Reader r)
 	return (size_t) min_u64(size, h->body.len);
 }
 
+/*
+ * Redis stores the names of members once for all documents, and may pack a number into one byte. So only the strings
+ * that are values count, and one byte for each comma.
+ */
+static size_t
+size_of_document(Slice text)
+{
+	size_t size = 0;
+
+	while (text.len > 0) {
+		size_t n = text.data[0] == '"' ? json_first_value(text).len : 1;
+
+		if (text.data[0] == ',' || (n > 2 && (n == text.len || text.data[n] != ':')))
+			size += n > 2 ? n - 2 : 1;
+		text = slice_after(text, n);
+	}
+	return size;
+}
+
 size_t
 redis_size_of_head(Slice head)
 {
@@ -101,6 +121,8 @@ redis_size_of_head(Slice head)
 
 	if (head_decode(head, &h) != ST_OK || h.generation != 0)
 		return 0;
+	if (h.type == TYPE_JSON)
+		return size_of_document(h.body);
 	r = reader_of(h.body.data, h.body.len);
 	if (h.body.len > type_limits.inline_bytes && (h.type == TYPE_HASH || h.type == TYPE_ZSET))
 		return size_of_large_body(&h, r);

@@ -78,6 +78,11 @@ $page->click('#past');
 shows('dialog .message', qr/is gone.*\(list, 151\)/, '... and the dialog says what it was');
 is($page->run("[...document.querySelectorAll('dialog button, dialog textarea')].filter((e) => e.offsetParent)"
 	. '.map((e) => e.textContent).join()'), 'Delete,Close' . ',Restore this version' x 3, '... and offers no Save');
+must($redis, [qw(JSON.SET doc $ {"a":"<b>"})]);
+$page->run('document.querySelector("dialog").close(); location.hash = "#/keys/doc"');
+shows('#key-list .value', qr/\AJSON document\z/, 'a JSON document');
+open_key(0);
+shows('#elements td', qr/\A\{"a":"<b>"}\z/, '... and its text');
 is_deeply([ grep { !/\b(?:404|409|412)\b/ } $page->complaints ], [], 'the browser has no complaints');
 
 $page->quit;

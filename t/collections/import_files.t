@@ -147,7 +147,7 @@ my $mixed = join '', string(first => 1), small_hash(persisted => "\0"),
 	string('', 1), string(last => 1);
 $mixed = "VALKEY080$mixed\xff" . "\0" x 8;
 my $later = commands('RPUSH long w', 'RENAME array renamed', 'HSET h f v', 'XNACK h g FAIL IDS 1 1-1',
-	'HSET h g w', 'JSON.SET json $ 1', 'SETBIT bits 100000000 1', 'SET module again');
+	'HSET h g w', 'BF.ADD json 1', 'SETBIT bits 100000000 1', 'SET module again');
 sub listed { return join ' ', $_[0] =~ /key "([\w:]*)"/g }
 my $in_snapshot = 'module array long ';
 for my $case ([ {}, $mixed . $later, "$in_snapshot renamed h json bits", 'first last module persisted valkey' ],
@@ -275,10 +275,10 @@ like(import_bytes($stock, qw(--database 7)), qr/\A0 0\n.*warning: .*no keys in d
 say_why('SORT reads keys that it does not name.');
 my @users = ('RPUSH ids 1 2 3', 'HSET u:1 n ann', 'HSET u:2 n bob');
 my $sorts = commands('SORT ids GET u:*->n STORE names', 'SORT ids BY w:* GET store STORE other');
-is(listed(import_bytes(commands(@users, 'JSON.SET u:1 $ 1') . $sorts, '--skip-unsupported'))
+is(listed(import_bytes(commands(@users, 'BF.ADD u:1 1') . $sorts, '--skip-unsupported'))
 		. ', ' . keys_here(), 'u:1 names, ids other u:2', 'its result is left out with one of them');
 must($kvd, ['FLUSHALL'], [qw(HSET u:3 n stale)], [qw(SET json own)]);
-import_bytes({ keep => 1 }, commands(@users, 'JSON.SET json $ 1') . $sorts, '--skip-unsupported');
+import_bytes({ keep => 1 }, commands(@users, 'BF.ADD json 1') . $sorts, '--skip-unsupported');
 answers({ 'LRANGE names 0 -1' => 'ann bob ' }, "... and is not made from kvd's keys");
 is($kvd->call(qw(GET json)), 'own', "a command that is left out spares kvd's key");
 

@@ -152,6 +152,7 @@ subtest 'a sorted set of the last release' => sub {
 	is_deeply(missing(scan(sub { $r->call(request('ZSCAN', $_[0] || $old_cursor)) }), @left), [],
 		'a scan with an old cursor begins again');
 	$remove->();
+	like($r->call(qw(JSON.SET document $ 1)), qr/\AERR .*need feature level 9/, 'a held level refuses JSON documents');
 	my $new_cursor = $r->call(request('ZSCAN', 0))->[0];
 	$node->stop;
 	$start_old->();

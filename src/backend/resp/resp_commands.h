@@ -238,6 +238,9 @@ typedef struct RespCommand {
 	X(hll) \
 	X(import) \
 	X(info) \
+	X(json) \
+	X(json_change) \
+	X(json_read) \
 	X(key) \
 	X(limit) \
 	X(setting) \

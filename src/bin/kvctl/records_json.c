@@ -15,6 +15,7 @@
 #include "common/integer.h"
 #include "common/json.h"
 #include "kvctl.h"
+#include "types/collection.h"
 
 /* --- members --------------------------------------------------------------------------------- */
 
@@ -94,10 +95,20 @@ collection_type(Json *j, Buf *memory, int *type)
 	Slice name;
 
 	KV_TRY(json_string(j, memory, &name));
-	for (*type = KV_TYPE_HASH; *type <= KV_TYPE_STREAM; ++*type)
-		if (is(name, kv_type_name(*type)))
-			return ST_OK;
-	return status_fail(ST_USAGE, "the type has to be hash, list, set, zset or stream");
+	*type = (int) type_by_name(name);
+	if (*type != KV_TYPE_STRING && is(name, kv_type_name(*type)))
+		return ST_OK;
+	return status_fail(ST_USAGE, "the type has to be hash, list, set, zset, stream or ReJSON-RL");
+}
+
+/* A document is its text in a string, as dump writes it, or else an object or an array as it is. */
+static Status
+take_element(Json *j, int type, ItemMemory *memory, Item *item)
+{
+	if (type != KV_TYPE_JSON)
+		return item_take_json(j, type == KV_TYPE_LIST || type == KV_TYPE_SET, memory, item);
+	*item = (Item){ .kind = ITEM_MEMBER };
+	return json_text(j, &memory->member, &item->member);
 }
 
 /* They are read last, because their form depends on the type. */
@@ -117,7 +128,7 @@ elements(Json *j, RecordBuf *memory, Record *out)
 		if (!found)
 			return ST_OK;
 		if (!as_object)
-			KV_TRY(item_take_json(j, out->type == KV_TYPE_LIST || out->type == KV_TYPE_SET, &memory->item, &item));
+			KV_TRY(take_element(j, out->type, &memory->item, &item));
 		KV_TRY(item_encode(&memory->value, &item));
 	}
 }

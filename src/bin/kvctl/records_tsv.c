@@ -100,7 +100,7 @@ is_summary(Slice value)
 
 	if (value.len == 0 || value.data[0] != '(' || value.data[value.len - 1] != ')')
 		return false;
-	for (int type = KV_TYPE_HASH; type <= KV_TYPE_STREAM; type++) {
+	for (int type = KV_TYPE_HASH; type <= KV_TYPE_JSON; type++) {
 		size_t n = (size_t) snprintf(start, sizeof start, "(%s, ", kv_type_name(type));
 		uint64_t count;
 

@@ -20,5 +20,10 @@ typedef enum DoubleDigits {
 
 /* Formats `d` as Redis does. The result points into `room`, and a zero byte follows it. */
 Slice double_text(double d, DoubleDigits digits, char room[DOUBLE_TEXT_MAX]);
+/*
+ * Formats a finite `d` as Redis does in a JSON document: with the fewest digits, and always with a point or an
+ * exponent, as in 100.0 and 1e16. The result points into `room`.
+ */
+Slice double_json_text(double d, char room[DOUBLE_TEXT_MAX]);
 
 #endif

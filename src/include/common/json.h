@@ -52,6 +52,10 @@ KV_CHECK Status json_member(Json *j, bool *begun, Buf *memory, Slice *name, bool
 KV_CHECK Status json_string(Json *j, Buf *memory, Slice *out);
 /* Reads a string of base64, and decodes it into `memory`, to which *out then points. */
 KV_CHECK Status json_base64(Json *j, Buf *memory, Slice *out);
+/* Consumes a number if one comes next, without blanks before it, and returns whether it did. *out is its text. */
+bool json_take_number(Json *j, Slice *out);
+/* Reads true, false or null, and appends it. */
+KV_CHECK Status json_copy_word(Json *j, Buf *out);
 /* Reads a number that consists only of digits. Returns USAGE if there is none, or it does not fit. */
 KV_CHECK Status json_u64(Json *j, uint64_t *out);
 /*

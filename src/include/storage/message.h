@@ -114,9 +114,29 @@ typedef enum Cause {
 	CAUSE_HEXPIRED = 64,
 	/* A cache has evicted the key, which may have any type. */
 	CAUSE_EVICTED = 65,
+	CAUSE_JSON_SET = 66,
+	CAUSE_JSON_MSET = 67,
+	CAUSE_JSON_MERGE = 68,
+	CAUSE_JSON_DEL = 69,
+	CAUSE_JSON_CLEAR = 70,
+	CAUSE_JSON_TOGGLE = 71,
+	CAUSE_JSON_NUMINCRBY = 72,
+	CAUSE_JSON_NUMMULTBY = 73,
+	CAUSE_JSON_STRAPPEND = 74,
+	CAUSE_JSON_ARRAPPEND = 75,
+	CAUSE_JSON_ARRINSERT = 76,
+	CAUSE_JSON_ARRPOP = 77,
+	CAUSE_JSON_ARRTRIM = 78,
 	CAUSE_FIRST_TYPED = CAUSE_HSET,
-	CAUSE_LAST = CAUSE_EVICTED
+	CAUSE_LAST = CAUSE_JSON_ARRTRIM
 } Cause;
+
+/* Does the event "del" follow this cause, if that has deleted its key? Redis reports none after json.del. */
+static inline bool
+cause_is_followed_by_del(Cause cause)
+{
+	return cause >= CAUSE_FIRST_TYPED && cause != CAUSE_JSON_DEL;
+}
 
 static inline Slice
 message_key(void)

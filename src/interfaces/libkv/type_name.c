@@ -11,5 +11,7 @@ kv_type_name(int type)
 {
 	static const char *const names[] = { "string", "hash", "list", "set", "zset", "stream" };
 
+	if (type == KV_TYPE_JSON)
+		return "ReJSON-RL";
 	return type >= 0 && type < (int) (sizeof names / sizeof *names) ? names[type] : "unknown";
 }

@@ -48,6 +48,7 @@ sub pairs_of { my (@list) = @_; return map { [ @list[ 2 * $_, 2 * $_ + 1 ] ] } 0
 # For each type: the request that reads a collection, the elements in its answer, and the requests that add them.
 my %TYPES = (
 	hash => { read => ['HGETALL'], add => sub { [ 'HSET', @_ ] } },
+	json => { read => ['JSON.GET'], add => sub { [ 'JSON.SET', '$', @_ ] } },
 	list => { read => [ 'LRANGE', 0, -1 ], add => sub { [ 'RPUSH', @_ ] } },
 	set => { read => ['SMEMBERS'], add => sub { [ 'SADD', @_ ] } },
 	stream => { read => [qw(XRANGE - +)], elements => sub { map {@$_} @_ },
@@ -72,9 +73,9 @@ sub fetch
 	my @answers = $self->ask(map { (about($_, 'MGET'), (about($_, 'PEXPIRETIME'))[1]) } @places);
 	my %contents = map { my (undef, $value, $until) = splice @answers, 0, 3; ($_ => [ @$value, $until ]) } @places;
 	for my $place (grep { !defined $contents{$_}[0] } @places) {
-		my $type = ($self->ask(about($place, 'TYPE')))[1];
+		my $type = ($self->ask(about($place, 'TYPE')))[1] =~ s/\AReJSON-RL\z/json/r;
 		my $how = $TYPES{$type} or next;
-		my @elements = @{ ($self->ask(about($place, @{ $how->{read} })))[1] };
+		my @elements = map { ref ? @$_ : $_ } ($self->ask(about($place, @{ $how->{read} })))[1];
 		$contents{$place}[0] = [ $type, $how->{elements} ? $how->{elements}->(@elements) : @elements ];
 		push @{ $contents{$place} }, $self->timed_fields($place, @elements) if $type eq 'hash';
 	}

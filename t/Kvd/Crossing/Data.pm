@@ -26,6 +26,7 @@ use constant {
 # Elements by type, in the form of Contents.pm. The argument is an element that only this key has.
 my %ELEMENTS = (
 	hash => sub { (one => 1, 20 => 'twenty', $_[0] => '1.5') },
+	json => sub {qq({"n":1,"on":true,"t":"$_[0]","l":[20,1.5,{"n":2}]})},
 	list => sub { ('one', '20', $_[0], 'one') },
 	set => sub { ('one', '20', $_[0]) },
 	stream => sub { ('1-1', [ one => 1 ], '2-0', [ 20 => $_[0] ]) },
@@ -61,11 +62,12 @@ sub initial
 sub draw_collection { my ($type) = @_; return sprintf pick(sort(keys %EXTRA), OWN . '%s', OWN . '%s2'), $type }
 
 # A key for a command on this type, or on strings. Some have another type, and some are absent.
+# Only the JSON commands get documents, because the other steps are compared with a Redis that has none.
 sub draw_key
 {
 	my ($type) = @_;
 	return draw_collection($type) if $type && chance(80);
-	return draw_collection(pick(sort keys %ELEMENTS)) if chance(6);
+	return draw_collection(pick(grep { $_ ne 'json' } sort keys %ELEMENTS)) if chance(6);
 	return chance(20) ? HIDDEN . pick(1, 1, 2) : OWN . pick(1, 1, 2, 2, 3, 4, 5);
 }
 

@@ -50,6 +50,7 @@ my @TRAITS = (
 	[ qr/\Akvd\|revert\z/, ends_redis => 1, no_mistakes => 1 ],
 	[ qr/\Arestore-asking\z/, compare => 'exact', not_redis => 0 ],
 	[ qr/\A(?:delex|delifeq|hgetdel|increx|msetex|xackdel|xdelex)\z/, ends_redis => 1 ], # Redis 7.0 lacks them
+	[ qr/\A(?:\@json|json\..*)\z/, ends_redis => 1 ],
 	[ qr/\A(?:hp?expire(?:at)?|hpersist|hgetex|hsetex|kvd\|shift)\z/, ends_redis => 1 ],
 	[ qr/\Ah(?:ttl|expiretime)\z/, not_redis => 1, tolerance => 1000 ],
 	[ qr/\Ahp(?:ttl|expiretime)\z/, not_redis => 1, tolerance => 1_000_000 ],

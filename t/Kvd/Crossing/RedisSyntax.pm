@@ -23,7 +23,7 @@ my $NUMBER_OF_FIELDS = 'draw() replaces this, too';
 
 # The types of the keys that a command takes, by its name or its group. '' stands for a string.
 my %TYPES_OF = (sort => [qw(list set zset)], sort_ro => [qw(list set zset)], geo => ['zset'], 'sorted-set' => ['zset'],
-	generic => [ qw(hash list set stream zset), ('') x 3 ], map { ($_ => [$_]) } qw(hash list set stream));
+	generic => [ qw(hash list set stream zset), ('') x 3 ], map { ($_ => [$_]) } qw(hash json list set stream));
 
 # Each of the other scripts reads its key first. Two go on to a hidden key that the request does not name.
 my $READ = "redis.call('exists', KEYS[1])";
@@ -39,12 +39,24 @@ sub library
 }
 
 sub small { return pick(0, 1, 2, 5, -1, -3, 100) }
+# Values with control characters make invalid JSON.
+sub json_value
+{
+	my $value = $_[0]{value}->();
+	return pick(qq("$value"), qq("$value"), qq({"n":1,"l":["$value"]}), 20);
+}
+
 sub guest { return Kvd::Crossing::Identities::GUEST }
 
 # Values by the name of the argument, or by "COMMAND NAME". Each function gets the context of draw().
 my @VALUES = (
 	[ qr/\A(?:key\d?|destkey|newkey|source|destination)\z/, sub { $_[0]{key}->() } ],
 	[ 'internal-key', sub { "\1" . $_[0]{key}->() } ],
+	[ qr/\Ajson\.num\w+ value\z/, \&small ],
+	[ qr/\Ajson\.\w+ value\z/, \&json_value ],
+	[ qr/\Ajson\.\w+ index\z/, \&small ],
+	[ 'path', sub { pick(qw($ $ . .n .l .t $.* $..n $.l $.l[-1] $.new $.on $.l[?(@>1)] $.l[)) } ],
+	[ qr/\A(?:indent|newline|space)\z/, sub {' '} ],
 	[ 'setbit value', sub { pick(0, 1) } ],
 	[ 'bitfield value', \&small ],
 	[ 'client|setinfo value', sub {'crossing'} ],

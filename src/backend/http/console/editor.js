@@ -168,7 +168,8 @@ class Editor {
 		fill(this.leave, this.mayWrite && !page ? 'Cancel' : 'Close');
 		if (page && this.key) {
 			const type = page.collection === 'zset' ? 'sorted set' : page.collection;
-			fill(this.note, `A ${type} of ${count(page.count, 'element')}${expires}. Redis commands change it.`);
+			const what = type === 'ReJSON-RL' ? 'JSON document' : `${type} of ${count(page.count, 'element')}`;
+			fill(this.note, `A ${what}${expires}. Redis commands change it.`);
 			fill(this.elements, new Elements(this.key, !reachesLeader(this.me), page).element);
 			return;
 		}

@@ -15,7 +15,8 @@ const HEADINGS = {
 	list: ['Index', 'Element'],
 	set: ['Member'],
 	zset: ['Member', 'Score'],
-	stream: ['ID', 'Fields']
+	stream: ['ID', 'Fields'],
+	'ReJSON-RL': ['Document']
 };
 
 /**

@@ -329,7 +329,11 @@ async function getLines(path) {
 }
 
 /** @param {Record<string, any>} line */
-const summaryIn = (line) => (line.collection ? `${line.collection}, ${line.count.toLocaleString('en')}` : null);
+function summaryIn(line) {
+	if (line.collection === 'ReJSON-RL')
+		return 'JSON document';
+	return line.collection ? `${line.collection}, ${line.count.toLocaleString('en')}` : null;
+}
 
 /**
  * Add the next page of /v1/keys to what is found. A shard that is out of reach is left out.

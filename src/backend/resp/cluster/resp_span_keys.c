@@ -45,6 +45,8 @@ ask_shards_of_keys(RespClient *k, const RespRequest *r)
 {
 	RespKeys keys = resp_keys(r);
 	SpanKey *key = keys_of(k);
+	/* Each shard gets the arguments after the keys, such as the path of JSON.MGET. */
+	size_t others = (size_t) r->n - 1 - keys.span;
 	RouteQuestion *q;
 
 	for (size_t i = 0; i < keys.span; i++) {
@@ -55,11 +57,13 @@ ask_shards_of_keys(RespClient *k, const RespRequest *r)
 		q->at++;
 	}
 	for (q = NULL; (q = route_next_question(&k->router, q)) != NULL;) {
-		KV_TRY(span_put_head(&q->request, slice_str(""), 1 + q->at));
+		KV_TRY(span_put_head(&q->request, slice_str(""), 1 + q->at + others));
 		KV_TRY(redis_put_word(&q->request, r->arg[0]));
 		for (size_t i = 0; i < keys.span; i++)
 			if (!key[i].is_done && key[i].shard == q->shard)
 				KV_TRY(redis_put_word(&q->request, keys.first[i]));
+		for (size_t i = 0; i < others; i++)
+			KV_TRY(redis_put_word(&q->request, keys.first[keys.span + i]));
 	}
 	return ST_OK;
 }

@@ -365,7 +365,7 @@ static Status
 open_keys(Sort *s)
 {
 	KV_TRY(resp_open(s->k, s->r->arg[1], TYPE_NONE, &s->source));
-	if (s->source->type == TYPE_HASH || s->source->type == TYPE_STREAM)
+	if (s->source->type == TYPE_HASH || s->source->type == TYPE_STREAM || s->source->type == TYPE_JSON)
 		return status_fail(ST_WRONG_TYPE, "a %s cannot be sorted", type_name(s->source->type));
 	/* A set has no order of its own, but a stored result must be deterministic. */
 	if (s->keeps_order && s->source->type == TYPE_SET) {

@@ -12,6 +12,7 @@
 #include "syntax/resp_argument.h"
 #include "resp_key_specs.h"
 #include "syntax/resp_match.h"
+#include "resp_modules.h"
 #include "resp_syntax.h"
 #include "resp_version.h"
 #include "syntax/resp_word.h"
@@ -89,6 +90,7 @@ static const struct {
 	{ "@geo", "geo", "", "" },
 	{ "@hash", "hash", "", "" },
 	{ "@hyperloglog", "hyperloglog", "", "" },
+	{ "@json", "json", "", "" },
 	{ "@list", "list", "", "" },
 	{ "@set", "set", "", "" },
 	{ "@sortedset", "sorted-set", "", "" },
@@ -421,6 +423,8 @@ is_listed(const RespCommand *c, const char *by, Slice what)
 	for (size_t i = 0; i < categories.n && strcmp(by, "aclcat") == 0; i++)
 		if (resp_is_word(what, categories.word[i] + 1))
 			return true;
+	if (strcmp(by, "module") == 0)
+		return resp_module_has(what, c);
 	return strcmp(by, "aclcat") == 0 && resp_is_word(what, c->group);
 }
 

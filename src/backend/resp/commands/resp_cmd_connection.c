@@ -17,6 +17,7 @@
 #include "resp_multi.h"
 #include "resp_select.h"
 #include "pubsub/resp_subscribe.h"
+#include "resp_modules.h"
 #include "resp_version.h"
 #include "syntax/resp_word.h"
 #include "storage/shard.h"
@@ -171,7 +172,7 @@ say_hello(RespClient *k, const RespRequest *r)
 	KV_TRY(resp_text(k, "role"));
 	KV_TRY(resp_text(k, resp_says_master(k, replstate_may_lead()) ? "master" : "replica"));
 	KV_TRY(resp_text(k, "modules"));
-	KV_TRY(resp_array(k, 0));
+	KV_TRY(resp_modules_list(k));
 	if (config.availability_zone[0] == '\0')
 		return ST_OK;
 	KV_TRY(resp_text(k, "availability_zone"));

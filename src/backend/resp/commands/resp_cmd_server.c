@@ -18,6 +18,7 @@
 #include "port/clock.h"
 #include "port/tls.h"
 #include "resp_answer.h"
+#include "resp_modules.h"
 #include "syntax/resp_argument.h"
 #include "resp_collection.h"
 #include "resp_commands.h"
@@ -199,10 +200,10 @@ resp_cmd_nothing_to_do(RespClient *k, const RespRequest *r)
 }
 
 static Status
-cmd_none(RespClient *k, const RespRequest *r)
+cmd_module_list(RespClient *k, const RespRequest *r)
 {
 	(void) r;
-	return resp_array(k, 0);
+	return resp_modules_list(k);
 }
 
 static Status
@@ -233,10 +234,10 @@ const RespCommand resp_server_commands[] = {
 	  "", "Commands about memory." },
 	{ "memory|usage", cmd_memory_usage, -3, RESP_READ | RESP_INSPECTS, ACCESS_KEYS, RESP_KEY(2), PROTO_GET,
 	  "server", "key [SAMPLES count]", "Returns how many bytes a key and its value take." },
-	{ "module", cmd_none, -2, RESP_ALONE | RESP_ADMIN | RESP_PARENT, ACCESS_MONITOR, RESP_NO_KEYS, PROTO_PING,
-	  "server", "", "Commands about modules." },
-	{ "module|list", cmd_none, 2, RESP_ALONE | RESP_ADMIN, ACCESS_MONITOR, RESP_NO_KEYS, PROTO_PING, "server",
-	  "", "Returns an empty list: there are no modules." },
+	{ "module", cmd_module_list, -2, RESP_ALONE | RESP_ADMIN | RESP_PARENT, ACCESS_MONITOR, RESP_NO_KEYS,
+	  PROTO_PING, "server", "", "Commands about modules." },
+	{ "module|list", cmd_module_list, 2, RESP_ALONE | RESP_ADMIN, ACCESS_MONITOR, RESP_NO_KEYS, PROTO_PING,
+	  "server", "", "Names the modules of Redis whose commands are built in." },
 	{ "role", cmd_role, 1, RESP_ALONE | RESP_FAST | RESP_BEFORE_LOGIN, ACCESS_FREE, RESP_NO_KEYS,
 	  PROTO_CLUSTER, "server", "", "Tells whether this node leads, and where the others are." },
 	{ "save", cmd_save, 1, RESP_ALONE | RESP_ADMIN | RESP_NO_MULTI | RESP_BORROWS | RESP_AFTER_LOADING,

@@ -143,6 +143,19 @@ static const Notification by_cause[CAUSE_LAST + 1][2] = {
 	[CAUSE_XGROUP_DESTROY] = { { NOTIFY_STREAM, "xgroup-destroy" } },
 	[CAUSE_XGROUP_CREATECONSUMER] = { { NOTIFY_STREAM, "xgroup-createconsumer" } },
 	[CAUSE_XGROUP_DELCONSUMER] = { { NOTIFY_STREAM, "xgroup-delconsumer" } },
+	[CAUSE_JSON_SET] = { { NOTIFY_MODULE, "json.set" } },
+	[CAUSE_JSON_MSET] = { { NOTIFY_MODULE, "json.mset" } },
+	[CAUSE_JSON_MERGE] = { { NOTIFY_MODULE, "json.merge" } },
+	[CAUSE_JSON_DEL] = { { NOTIFY_MODULE, "json.del" } },
+	[CAUSE_JSON_CLEAR] = { { NOTIFY_MODULE, "json.clear" } },
+	[CAUSE_JSON_TOGGLE] = { { NOTIFY_MODULE, "json.toggle" } },
+	[CAUSE_JSON_NUMINCRBY] = { { NOTIFY_MODULE, "json.numincrby" } },
+	[CAUSE_JSON_NUMMULTBY] = { { NOTIFY_MODULE, "json.nummultby" } },
+	[CAUSE_JSON_STRAPPEND] = { { NOTIFY_MODULE, "json.strappend" } },
+	[CAUSE_JSON_ARRAPPEND] = { { NOTIFY_MODULE, "json.arrappend" } },
+	[CAUSE_JSON_ARRINSERT] = { { NOTIFY_MODULE, "json.arrinsert" } },
+	[CAUSE_JSON_ARRPOP] = { { NOTIFY_MODULE, "json.arrpop" } },
+	[CAUSE_JSON_ARRTRIM] = { { NOTIFY_MODULE, "json.arrtrim" } },
 };
 
 /* Fills in the notifications for an event, which are at most three. Unused entries of `out` are not changed. */
@@ -161,7 +174,8 @@ notifications_of(const Event *e, Notification out[3])
 	}
 	if (e->kind == EVENT_DELETE && cause >= CAUSE_FIRST_TYPED) {
 		out[0] = by_cause[cause][0];
-		out[1] = by_cause[CAUSE_DEL][0];
+		if (cause_is_followed_by_del((Cause) cause))
+			out[1] = by_cause[CAUSE_DEL][0];
 		return;
 	}
 	/* A write whose deadline is over has deleted the key. */

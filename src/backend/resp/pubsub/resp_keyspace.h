@@ -23,6 +23,7 @@ enum {
 	NOTIFY_EXPIRED = 1 << 8,
 	NOTIFY_EVICTED = 1 << 9,
 	NOTIFY_STREAM = 1 << 10,
+	NOTIFY_MODULE = 1 << 11,
 	NOTIFY_NEW = 1 << 12
 };
 

@@ -105,6 +105,23 @@ element_row(Ctl *ctl, const Item *item, Buf *text)
 	return ST_OK;
 }
 
+/* Prints the text of a JSON document on one line, in any format, so that programs such as jq can read it. */
+static int
+show_document(Ctl *ctl, kv_elements *elements)
+{
+	Buf text = { 0 };
+	Item item;
+	Status st = (Status) kv_raw_next_item(elements, &item);
+
+	if (st == ST_OK)
+		st = buf_set(&text, item.member);
+	if (st == ST_OK)
+		st = print_json_line(ctl, &text);
+	kv_elements_free(elements);
+	buf_free(&text);
+	return st == ST_OK ? EXIT_DONE : ctl_fail(ctl, st);
+}
+
 int
 show_elements(Ctl *ctl, kv_bytes key, kv_at at, const kv_read_options *o)
 {
@@ -121,6 +138,8 @@ show_elements(Ctl *ctl, kv_bytes key, kv_at at, const kv_read_options *o)
 	if (code != KV_OK)
 		return ctl_fail(ctl, code);
 	type = kv_elements_about(elements)->type;
+	if (type == KV_TYPE_JSON)
+		return show_document(ctl, elements);
 	if (type < KV_TYPE_HASH || type > KV_TYPE_STREAM) {
 		kv_elements_free(elements);
 		return ctl_fail(ctl, status_fail(ST_WRONG_TYPE, "this kvctl is too old for the type of this key"));
