@@ -211,6 +211,27 @@ describe_shards(GatewayShards *s)
 						(const char *) addresses.data);
 }
 
+/*
+ * Appends this node's name for the clients of Sentinel, wherever it was set. Only a name of nothing but quotes does not
+ * fit, and is left out.
+ */
+static Status
+add_master_name(char values[GATEWAY_VALUES_MAX + 1])
+{
+	Buf all = { 0 };
+	ConfigItem item;
+	Status st;
+
+	config_item(config_find("sentinel_master_name"), &item);
+	if (item.source == SOURCE_DEFAULT)
+		return ST_OK;
+	st = config_cluster_change(slice_str(values), item.name, config.sentinel_master_name, &all);
+	if (st == ST_OK && all.len <= GATEWAY_VALUES_MAX)
+		(void) snprintf(values, GATEWAY_VALUES_MAX + 1, "%.*s", (int) all.len, (const char *) all.data);
+	buf_free(&all);
+	return st;
+}
+
 /* The status needs no login, so it has only the values that a gateway uses. */
 static Status
 describe_cluster_values(char out[GATEWAY_VALUES_MAX + 1])
@@ -228,7 +249,7 @@ describe_cluster_values(char out[GATEWAY_VALUES_MAX + 1])
 			len +=
 				(size_t) snprintf(out + len, GATEWAY_VALUES_MAX + 1 - len, "%s = '%.40s'\n", names[i], value);
 	}
-	return ST_OK;
+	return add_master_name(out);
 }
 
 static void

@@ -5,6 +5,8 @@
  * its leader by Raft and needs none. So that such clients work unchanged, every node answers as a sentinel would, with
  * the same fields: the leader is the master, and the followers are its replicas. There is only one master, so any name
  * is accepted for it. Lists and messages call it by the setting sentinel_master_name.
+ *
+ * A gateway runs these commands, too, and names itself (resp_endpoints.h). It leaves only CKQUORUM to the leader.
  */
 #include <stdio.h>
 
@@ -245,25 +247,24 @@ cmd_sentinel_ckquorum(RespClient *k, const RespRequest *r)
 }
 
 const RespCommand resp_sentinel_commands[] = {
-	{ "sentinel", cmd_sentinel_masters, -2, RESP_GATEWAY_REFUSES | RESP_ALONE | RESP_PARENT, ACCESS_FREE,
+	{ "sentinel", cmd_sentinel_masters, -2, RESP_GATEWAY_RUNS | RESP_ALONE | RESP_PARENT, ACCESS_FREE,
 	  RESP_NO_KEYS, PROTO_CLUSTER, "sentinel", "", "Commands for clients that look for the leader." },
-	{ "sentinel|ckquorum", cmd_sentinel_ckquorum, 3, RESP_GATEWAY_REFUSES | RESP_ALONE, ACCESS_FREE,
-	  RESP_NO_KEYS, PROTO_CLUSTER, "sentinel", "master-name",
-	  "Tells whether enough nodes are up for an election." },
+	{ "sentinel|ckquorum", cmd_sentinel_ckquorum, 3, RESP_ALONE, ACCESS_FREE, RESP_NO_KEYS, PROTO_CLUSTER,
+	  "sentinel", "master-name", "Tells whether enough nodes are up for an election." },
 	{ "sentinel|get-master-addr-by-name", cmd_sentinel_address, 3,
-	  RESP_GATEWAY_REFUSES | RESP_ALONE | RESP_BEFORE_LOGIN, ACCESS_FREE, RESP_NO_KEYS, PROTO_CLUSTER,
+	  RESP_GATEWAY_RUNS | RESP_ALONE | RESP_BEFORE_LOGIN, ACCESS_FREE, RESP_NO_KEYS, PROTO_CLUSTER,
 	  "sentinel", "master-name", "Returns host and port of the leader." },
-	{ "sentinel|master", cmd_sentinel_master, 3, RESP_GATEWAY_REFUSES | RESP_ALONE | RESP_BEFORE_LOGIN,
+	{ "sentinel|master", cmd_sentinel_master, 3, RESP_GATEWAY_RUNS | RESP_ALONE | RESP_BEFORE_LOGIN,
 	  ACCESS_FREE, RESP_NO_KEYS, PROTO_CLUSTER, "sentinel", "master-name", "Describes the leader." },
-	{ "sentinel|masters", cmd_sentinel_masters, 2, RESP_GATEWAY_REFUSES | RESP_ALONE | RESP_BEFORE_LOGIN,
+	{ "sentinel|masters", cmd_sentinel_masters, 2, RESP_GATEWAY_RUNS | RESP_ALONE | RESP_BEFORE_LOGIN,
 	  ACCESS_FREE, RESP_NO_KEYS, PROTO_CLUSTER, "sentinel", "", "Describes the leader." },
-	{ "sentinel|myid", cmd_sentinel_myid, 2, RESP_GATEWAY_REFUSES | RESP_ALONE, ACCESS_FREE, RESP_NO_KEYS,
+	{ "sentinel|myid", cmd_sentinel_myid, 2, RESP_GATEWAY_RUNS | RESP_ALONE, ACCESS_FREE, RESP_NO_KEYS,
 	  PROTO_CLUSTER, "sentinel", "", "Returns the id of this node." },
-	{ "sentinel|replicas", cmd_sentinel_replicas, 3, RESP_GATEWAY_REFUSES | RESP_ALONE | RESP_BEFORE_LOGIN,
+	{ "sentinel|replicas", cmd_sentinel_replicas, 3, RESP_GATEWAY_RUNS | RESP_ALONE | RESP_BEFORE_LOGIN,
 	  ACCESS_FREE, RESP_NO_KEYS, PROTO_CLUSTER, "sentinel", "master-name", "Describes the followers." },
-	{ "sentinel|sentinels", cmd_sentinel_sentinels, 3, RESP_GATEWAY_REFUSES | RESP_ALONE | RESP_BEFORE_LOGIN,
+	{ "sentinel|sentinels", cmd_sentinel_sentinels, 3, RESP_GATEWAY_RUNS | RESP_ALONE | RESP_BEFORE_LOGIN,
 	  ACCESS_FREE, RESP_NO_KEYS, PROTO_CLUSTER, "sentinel", "master-name", "Describes the other nodes." },
-	{ "sentinel|slaves", cmd_sentinel_replicas, 3, RESP_GATEWAY_REFUSES | RESP_ALONE | RESP_BEFORE_LOGIN,
+	{ "sentinel|slaves", cmd_sentinel_replicas, 3, RESP_GATEWAY_RUNS | RESP_ALONE | RESP_BEFORE_LOGIN,
 	  ACCESS_FREE, RESP_NO_KEYS, PROTO_CLUSTER, "sentinel", "master-name", "Describes the followers." },
 	{ 0 },
 };

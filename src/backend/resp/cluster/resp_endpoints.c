@@ -9,7 +9,10 @@
 #include "backend/own_port.h"
 #include <string.h>
 
+#include "common/config.h"
+#include "ipc/nodestate.h"
 #include "port/clock.h"
+#include "port/net.h"
 #include "replication/address.h"
 
 static void
@@ -47,6 +50,25 @@ take_self(const Client *c, RespEndpoint *out)
 		take_address(c, NULL, out);
 }
 
+/*
+ * A gateway may listen at all addresses of its machine, and the one that this client has reached is known to work. Only
+ * the operator knows of a translated address, and a Unix socket has none that Sentinel's clients could use.
+ */
+static void
+describe_gateway(const Client *c, RespEndpoints *out)
+{
+	char reached[MEMBERSHIP_ADDRESS_MAX + 1];
+	RespEndpoint *self = &out->leader;
+
+	out->leads = out->linked = self->in_step = true;
+	if (config.advertise_address[0] == '\0' && net_local_port(c->conn.fd) != 0) {
+		net_local_name(c->conn.fd, reached, sizeof reached);
+		if (address_split(reached, 0, self->host, &self->port) != ST_OK)
+			self->port = 0;
+	}
+	take_self(c, self);
+}
+
 void
 resp_endpoints(const Client *c, RespEndpoints *out)
 {
@@ -57,6 +79,10 @@ resp_endpoints(const Client *c, RespEndpoints *out)
 	out->term = v.term;
 	out->self = v.self;
 	out->election_ms = v.election_ms;
+	if (node_is_gateway()) {
+		describe_gateway(c, out);
+		return;
+	}
 	for (int i = 0; i < v.n; i++) {
 		bool self = v.peer[i].id == v.self, leader = out->leads ? self : v.peer[i].id == v.leader;
 		RespEndpoint *p;

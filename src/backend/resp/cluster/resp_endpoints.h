@@ -4,6 +4,8 @@
  * Redis clients discover servers through commands such as SENTINEL, and know nothing of Raft. These commands share one
  * description of the cluster, in which the leader is the master. A node may have several ports, so the address depends
  * on how the client has connected.
+ *
+ * A gateway describes itself as a master without replicas, whichever node leads. So its clients never leave it.
  */
 #ifndef BACKEND_RESP_ENDPOINTS_H
 #define BACKEND_RESP_ENDPOINTS_H

@@ -152,7 +152,8 @@ say_hello(RespClient *k, const RespRequest *r)
 		KV_TRY(resp_log_in(k, o.login[0], o.login[1], &good));
 	if (!good)
 		return ST_OK;
-	if (users_ask_login(identity()))
+	/* A gateway also takes the place of sentinels, which seldom have a password. Their clients of RESP3 begin so. */
+	if (users_ask_login(identity()) && !users_are_remote())
 		return resp_error(k, LOGIN_FIRST);
 	if (o.name != NULL)
 		KV_TRY(buf_set(&k->name, *o.name));

@@ -5,7 +5,6 @@
 
 #include "backend/ops.h"
 #include "ipc/nodestate.h"
-#include "resp_events.h"
 #include "storage/history.h"
 #include "storage/shard.h"
 
@@ -31,12 +30,12 @@ log_has_key(Slice key, int database)
 
 static const ChangeSource own_log = {
 	.require = history_require,
+	.has_begun = history_begun,
 	.open = watch_open,
 	.read = watch_read,
 	.cursor_of_now = log_cursor_of_now,
 	.is_behind = log_is_behind,
 	.has_key = log_has_key,
-	.has_sentinel_channel = resp_events_have,
 };
 
 /* ---- the leader, whose events resp_remote.c brings */
@@ -45,6 +44,12 @@ static Status
 leader_require(void)
 {
 	return ST_OK;
+}
+
+static bool
+leader_has_begun(void)
+{
+	return true;
 }
 
 static Status
@@ -79,20 +84,14 @@ leader_has_key(Slice, int)
 	return false;
 }
 
-static bool
-leader_has_sentinel_channel(Slice, bool)
-{
-	return false;
-}
-
 static const ChangeSource leader = {
 	.require = leader_require,
+	.has_begun = leader_has_begun,
 	.open = leader_open,
 	.read = leader_read,
 	.cursor_of_now = leader_cursor_of_now,
 	.is_behind = leader_is_behind,
 	.has_key = leader_has_key,
-	.has_sentinel_channel = leader_has_sentinel_channel,
 	.is_polled = true,
 };
 

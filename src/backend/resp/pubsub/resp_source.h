@@ -13,6 +13,8 @@
 typedef struct ChangeSource {
 	/* Returns BUSY if no changes can be had yet. */
 	Status (*require)(void);
+	/* Returns true if changes can be had. Unlike require(), it never waits. */
+	bool (*has_begun)(void);
 	/* These work like watch_open() and watch_read(). A polled source opens no watch, and its pages are empty. */
 	Status (*open)(const WatchOptions *o, Watch **out);
 	Status (*read)(Client *c, Watch *w, EventVisit visit, void *arg, FeedPage *page);
@@ -22,8 +24,6 @@ typedef struct ChangeSource {
 	bool (*is_behind)(Lsn position);
 	/* Returns true if a watch gets the changes of this key. */
 	bool (*has_key)(Slice key, int database);
-	/* Returns true if the process makes Sentinel's messages for this channel or pattern (resp_events.h). */
-	bool (*has_sentinel_channel)(Slice name, bool is_pattern);
 	/*
 	 * True if the changes, and the messages of PUBLISH, are fetched from the leader. Then an event may overtake or
 	 * trail the answer to its write, subscribers outlast any outage, and no change wakes a blocked command here.

@@ -62,7 +62,7 @@ is_about_keys(SubscriptionKind kind, Slice prefix)
 static bool
 is_sentinel(SubscriptionKind kind, Slice name)
 {
-	return kind != TO_SHARD_CHANNEL && change_source()->has_sentinel_channel(name, kind == TO_PATTERN);
+	return kind != TO_SHARD_CHANNEL && resp_events_have(name, kind == TO_PATTERN);
 }
 
 Status
@@ -394,10 +394,10 @@ connect_patterns(RespClient *k)
 		Subscription *s = key_table_at(&all->of[TO_PATTERN], i);
 		uint64_t from;
 
-		if (s->from != 0 || !history_begun() || permissions_login_valid() != ST_OK ||
+		if (s->from != 0 || !change_source()->has_begun() || permissions_login_valid() != ST_OK ||
 			resp_feed_open(k, true) != ST_OK)
 			continue;
-		from = shard_version(kvstore_applied());
+		from = change_source()->cursor_of_now();
 		if (join_log(k, TO_PATTERN, s, from) != ST_OK)
 			return;
 		s->from = from;
