@@ -13,9 +13,10 @@ Kvd::Counters - programs whose unchanged Redis libraries number their writes, be
 
 =head1 DESCRIPTION
 
-The programs are F<t/programs/apps/counter.*>, with ioredis, redis-py and redis-client. C<start> takes a language and
-its I<targets>: keys, each with the URL or the options of its connection. It returns false if the library is not
-installed. C<every> is the pause between two calls in seconds, and C<options> is a module with the library's timeouts.
+The programs are F<t/programs/apps/counter.*>, with ioredis, redis-py, redis-client and go-redis. C<start> takes
+a language and its I<targets>: keys, each with the URL or the options of its connection. It returns false if the library
+is not installed. C<every> is the pause between two calls in seconds, and C<options> is a module with the library's
+timeouts. The program for go-redis takes only sentinels, and sends only INCR.
 
 A program increments each key in turn by INCR, a script, EXEC and a pipeline, so it knows each answer. Another
 connection waits in BRPOP. With ioredis, a key that ends in C<subscriber> is a channel of numbered messages.
@@ -34,9 +35,11 @@ that match a pattern, have made progress.
 
 use strict;
 use warnings;
+use File::Basename qw(dirname);
 use JSON::PP qw(encode_json);
 use Kvd::Production;
 use Kvd::Programs qw(app);
+use Kvd::Redis qw(go_with);
 use Kvd::Test;
 
 use constant PATIENCE_S => 120;
@@ -51,10 +54,21 @@ sub new
 	return $self;
 }
 
+sub compiled_go
+{
+	my $program = test_dir() . '/counter';
+	my @go = go_with('gopkg.in/redis.v5') or return;
+	# Debian has compiled the standard library with cgo, and compiling it again would take most of the suite's time.
+	s/\ACGO_ENABLED=0\z/CGO_ENABLED=1/ for @go;
+	my $r = run_command({ timeout => 600 }, @go, qw(build -o), $program,
+		dirname(__FILE__) . '/../programs/apps/counter.go');
+	return $r->{code} == 0 ? $program : die $r->{err};
+}
+
 sub start
 {
 	my ($self, $language, $targets, %o) = @_;
-	my @command = app("counter.$language", $NEEDS{$language}) or return 0;
+	my @command = $language eq 'go' ? compiled_go() : app("counter.$language", $NEEDS{$language}) or return 0;
 	local $ENV{COUNTER} = encode_json({ every => 0.02, %o, targets => $targets });
 	local @ENV{qw(SSL_CERT_FILE NODE_EXTRA_CA_CERTS)} = (Kvd::Production::ca_file()) x 2;
 	push @{ $self->{pids} }, start_command({ out => $self->{path}, err => $self->{path} }, @command);

@@ -164,6 +164,6 @@ my $conf = test_dir() . '/sentinel.conf';
 spew($conf, '');
 my $sentinel = Kvd::Launcher->new($redis->{program}, conf => $conf)->spawn('--sentinel');
 poll_until(sub { eval { $sentinel->ask('PING') } });
-like(way($sentinel)->start->verdict, qr/\A4 .*is a Sentinel: name the master/, 'a Sentinel is named');
+like(way($sentinel)->start->verdict, qr/\A2 .*watches no master/, 'a sentinel without a master is refused');
 $node->stop;
 done_testing;

@@ -7,6 +7,7 @@ use warnings;
 use Test::More;
 use FindBin;
 use lib "$FindBin::Bin/..";
+use Kvd::Sentinels;
 use Kvd::Test;
 use Kvd::Rdb;
 use Kvd::Redis;
@@ -35,4 +36,11 @@ for ([qw(import source)], [qw(export target)]) {
 	my $run = $node->kvctl(@command, "--$side-cert", $ca->file('client.pem'));
 	is("$run->{code} $run->{out}$run->{err}", "0 1\n", 'with both, the data is copied');
 }
+
+my $sentinel_port = keep_port();
+Kvd::Sentinels->start_sentinel("tls-port $sentinel_port", "sentinel monitor shop 127.0.0.1 $port 9",
+	map {"tls-$_->[0]-file " . $ca->file($_->[1])} [qw(ca-cert ca.pem)], [qw(cert redis.pem)], [qw(key redis.key)]);
+my $run = $node->kvctl('import', "rediss://127.0.0.1:$sentinel_port",
+	map { ("--source-$_->[0]", $ca->file($_->[1])) } [qw(ca ca.pem)], [qw(cert client.pem)], [qw(key client.key)]);
+is("$run->{code} $run->{out}$run->{err}", "0 1\n", 'a sentinel and its master get the same certificate');
 done_testing;

@@ -305,7 +305,7 @@ const Command command_table[] = {
 	  "standard input) or the folder appendonlydir. It replaces keys of the same names. A server is\n"
 	  "redis://USER:PASSWORD@HOST:PORT, or rediss:// for TLS; with /N at its end, only database N is imported. The\n"
 	  "password may be in REDISCLI_AUTH instead. A Unix socket is its path, or unix://USER:PASSWORD@/PATH?db=N.\n"
-	  "See doc/coming-from-redis.md.\n"
+	  "The address may be a sentinel's, with ?master=NAME if it watches several. See doc/coming-from-redis.md.\n"
 	  "  --skip-unsupported    leave out the keys that kvd cannot take, instead of failing; both list them\n"
 	  "  --follow           then apply the server's writes as they come, and show the lag. Stop its writers, wait for\n"
 	  "                     lag 0, and press Ctrl-C. Until then no imported key expires in kvd\n"

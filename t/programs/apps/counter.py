@@ -19,10 +19,10 @@ def say(text):
 def connect(target):
     if isinstance(target, str):
         return redis.Redis.from_url(target, **TIMEOUTS)
-    login = {'username': target['username'], 'password': target['password'], 'ssl': True}
+    login = {'username': target['username'], 'password': target['password'], 'ssl': 'plain' not in target}
     nodes = [(node['host'], node['port']) for node in target['sentinels']]
-    return redis.Sentinel(nodes, sentinel_kwargs={**login, **OPTIONS['sentinel_kwargs']}).master_for(
-        'mymaster', **TIMEOUTS, **login)
+    asking = TIMEOUTS if 'plain' in target else {**login, **OPTIONS['sentinel_kwargs']}
+    return redis.Sentinel(nodes, sentinel_kwargs=asking).master_for(target.get('name', 'mymaster'), **TIMEOUTS, **login)
 
 
 def write_and_read(pipeline, key):

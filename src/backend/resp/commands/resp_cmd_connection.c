@@ -7,6 +7,7 @@
  */
 #include "backend/identity.h"
 #include "backend/shards.h"
+#include "backend/users.h"
 #include "common/config.h"
 #include "common/integer.h"
 #include "ipc/nodestate.h"

@@ -149,12 +149,6 @@ KV_CHECK Status export_confirm_whole(Export *e, const Args *a);
 /*
  * ---- export_server.c, for --follow. These return BAD_REQUEST if Redis refuses, and BUSY if it does so only for now.
  */
-/*
- * Returns the rest of the line of INFO that begins with `name`, such as "role:". It is empty if there is no such line.
- */
-Slice info_text(Slice info, const char *name);
-/* Returns the number in the line of INFO that begins with `name`, or 0 if there is none. */
-uint64_t info_number(Slice info, const char *name);
 /* Connects and logs in like source_connect(), but returns BUSY if Redis has too many clients. */
 KV_CHECK Status server_connect(Source *s);
 /* Reads Redis' next answer like source_expect(), but returns BUSY for a temporary error such as LOADING. */

@@ -56,10 +56,10 @@ add_cure(Status st, const char *cure)
 	return status_fail(st, "%.*s; %s", len - (len > 0 && why[len - 1] == '.'), why, cure);
 }
 
-Status
-server_expect(Source *s, RedisValue *v, Slice *elements)
+static Status
+check_answer(const Source *s, const RedisValue *v)
 {
-	Status st = source_expect(s, v, elements);
+	Status st = source_check_answer(s, v);
 
 	if (st != ST_BAD_REQUEST)
 		return st;
@@ -74,13 +74,24 @@ server_expect(Source *s, RedisValue *v, Slice *elements)
 	return st;
 }
 
+Status
+server_expect(Source *s, RedisValue *v, Slice *elements)
+{
+	KV_TRY(source_answer(s, v, elements));
+	return check_answer(s, v);
+}
+
 /* Redis says that it has too many clients in place of its first answer, which may be that to AUTH. */
+static Status
+check_connected(Status st)
+{
+	return st == ST_BAD_REQUEST && strstr(status_detail(), TOO_MANY_CLIENTS) != NULL ? ST_BUSY : st;
+}
+
 Status
 server_connect(Source *s)
 {
-	Status st = source_connect(s);
-
-	return st == ST_BAD_REQUEST && strstr(status_detail(), TOO_MANY_CLIENTS) != NULL ? ST_BUSY : st;
+	return check_connected(source_connect(s));
 }
 
 static bool
@@ -191,32 +202,6 @@ server_write(Export *e, Slice key, const Slice *word, size_t n)
 	return expect_answer(e, key);
 }
 
-Slice
-info_text(Slice info, const char *name)
-{
-	Slice wanted = slice_str(name);
-
-	for (size_t i = 0; i < info.len; i++) {
-		Slice line = slice_of(info.data + i + 1, info.len - i - 1);
-		size_t end = wanted.len;
-
-		if (info.data[i] != '\n' || !slice_has_prefix(line, wanted))
-			continue;
-		while (end < line.len && line.data[end] != '\r')
-			end++;
-		return slice_of(line.data + wanted.len, end - wanted.len);
-	}
-	return slice_of(NULL, 0);
-}
-
-uint64_t
-info_number(Slice info, const char *name)
-{
-	uint64_t n;
-
-	return integer_parse_u64(info_text(info, name), &n) ? n : 0;
-}
-
 static bool
 info_has_config_file(Slice info)
 {
@@ -246,9 +231,8 @@ open_server(Export *e, const char *name)
 	/* The name is already in e->address. */
 	(void) name;
 	e->incomplete.entry_size = sizeof(Slice);
-	KV_TRY(server_connect(&e->server));
-	KV_TRY(source_say(&e->server, "INFO"));
-	KV_TRY(server_expect(&e->server, &info, NULL));
+	KV_TRY(check_connected(sentinel_greet(e->ctl, &e->server, &info)));
+	KV_TRY(check_answer(&e->server, &info));
 	e->target_is_kvd = info_text(info.text, "kvd_version:").len > 0;
 	/* Only kvd-redis-server has this field. It is a single node, so --follow sees all of its writes. */
 	if (e->target_is_kvd && (e->follow == NULL || !info_has_config_file(info.text)))
@@ -256,16 +240,13 @@ open_server(Export *e, const char *name)
 	if (slice_has_prefix(info_text(info.text, "cluster_enabled:"), slice_str("1")))
 		return status_fail(ST_USAGE, "the target is a node of a Redis Cluster: export to a single Redis, and "
 									 "move its keys with redis-cli --cluster import");
-	if (slice_eq(info_text(info.text, "redis_mode:"), slice_str("sentinel")) ||
-		slice_eq(info_text(info.text, "server_mode:"), slice_str("sentinel")))
-		return status_fail(ST_BAD_REQUEST, "%s is a Sentinel: name the master that it watches",
-						   e->address.shown);
 	/*
 	 * A replica is refused even if it accepts writes. It would drop them at its next full copy, and its counters
 	 * include the writes of its master.
 	 */
 	if (e->follow != NULL && slice_eq(info_text(info.text, "role:"), slice_str("slave")))
-		return status_fail(ST_BAD_REQUEST, "Redis at %s is a replica: name its master", e->address.shown);
+		return status_fail(ST_BAD_REQUEST, "Redis at %s is a replica: name its master, or a sentinel",
+						   e->address.shown);
 	e->for_valkey = info_text(info.text, "valkey_version:").len > 0;
 	e->evicted = info_number(info.text, "evicted_keys:");
 	e->writer.has_short_sizes = has_short_sizes(e, info.text);
@@ -525,6 +506,8 @@ close_server(Export *e, Status st)
 {
 	if (st == ST_OK)
 		st = server_settle(e);
+	if (st == ST_OK)
+		st = sentinel_check_master(e->ctl, &e->address, true);
 	if (st == ST_OK)
 		st = check_evictions(e);
 	else if (e->has_sent)

@@ -391,6 +391,10 @@ run_round(Follow *f, Pace *p, RoundKind kind)
 	uint64_t marked_ms = clock_mono_ms(), time_ms, took_ms;
 
 	p->has_listened = false;
+	/* Connecting asks the sentinels, too. */
+	if (f->asked.conn.fd >= 0 &&
+		sentinel_check_master(f->ctl, &f->export->address, kind == ROUND_LAST) != ST_OK)
+		target_close(f);
 	if (f->asked.conn.fd < 0)
 		KV_TRY(connect_again(f));
 	if (kind == ROUND_LAST || f->listed_ms == 0 || marked_ms - f->listed_ms >= LOOK_AROUND_MS)
@@ -401,6 +405,8 @@ run_round(Follow *f, Pace *p, RoundKind kind)
 		KV_TRY(changes_catch_up(f));
 	} while (f->seams.buf.len > 0);
 	KV_TRY(round_run(f, kind, time_ms));
+	if (kind == ROUND_LAST)
+		KV_TRY(sentinel_check_master(f->ctl, &f->export->address, true));
 	took_ms = clock_mono_ms() - f->began_ms;
 	p->next_ms = clock_mono_ms() +
 				 min_u64(max_u64(f->pause_ms, PAUSE_ROUNDS * took_ms), PAUSE_MAX_FACTOR * f->pause_ms);

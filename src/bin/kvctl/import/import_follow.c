@@ -6,6 +6,9 @@
  *
  * Invariant: Import.offset never lies inside a MULTI, and Redis is told an offset only when all before it is stored.
  * So after a lost connection PSYNC continues exactly where the last stored command ended.
+ *
+ * After a failover, the new master's stream *forks* from the old one. kvctl continues there only if kvd has no write
+ * from beyond the fork.
  */
 #include <inttypes.h>
 #include <time.h>
@@ -21,6 +24,8 @@
 /* The connection counts as lost after this much silence. Redis sends a PING every ten seconds. */
 #define SILENCE_NS (UINT64_C(120) * REPORT_NS)
 #define RECONNECTS 30
+/* By default, sentinels wait half a minute before a failover, and six minutes before they try it again. */
+#define SENTINEL_RECONNECTS 450
 
 typedef struct Follower {
 	Import *import;
@@ -62,7 +67,6 @@ apply_received(Follower *f)
 static Status
 ask_offset(Follower *f, uint64_t *offset)
 {
-	static const char name[] = "\nmaster_repl_offset:";
 	RedisValue v;
 	Status st;
 
@@ -73,17 +77,8 @@ ask_offset(Follower *f, uint64_t *offset)
 	if (st == ST_BAD_REQUEST && slice_has_prefix(v.text, slice_str("BUSY ")))
 		return ST_BUSY;
 	KV_TRY(st);
-	for (size_t i = 0; i < v.text.len; i++) {
-		Slice rest = slice_of(v.text.data + i, v.text.len - i), digits;
-
-		if (!slice_has_prefix(rest, slice_str(name)))
-			continue;
-		digits = slice_of(rest.data + strlen(name), 0);
-		while (digits.len < rest.len - strlen(name) && digits.data[digits.len] != '\r')
-			digits.len++;
-		if (integer_parse_u64(digits, offset))
-			return ST_OK;
-	}
+	if (integer_parse_u64(info_text(v.text, "master_repl_offset:"), offset))
+		return ST_OK;
 	return status_fail(ST_PROTOCOL, "Redis' INFO does not tell its master_repl_offset");
 }
 
@@ -114,6 +109,7 @@ report(Follower *f)
 	if (!signalled && clock_mono_ns() - f->reported_ns < REPORT_NS)
 		return ST_OK;
 	f->reported_ns = clock_mono_ns();
+	KV_TRY(sentinel_check_master(m->ctl, &m->address, signalled));
 	KV_TRY(source_say(&m->source, "REPLCONF ACK %" PRIu64, m->offset));
 	KV_TRY(source_send(&m->source));
 	st = ask_offset(f, &there);
@@ -129,42 +125,123 @@ report(Follower *f)
 
 /* ---- the connection */
 
+/* What a Redis says in INFO about the stream that kvctl has followed. */
+typedef struct Lineage {
+	/* The id of the stream that Redis has now. */
+	char id[REPLICATION_ID_MAX + 1];
+	/* True if Redis has that stream, or had it until a failover or a restart. */
+	bool is_related;
+	/* The offset at which Redis has begun a stream of its own, or UINT64_MAX if it has not. */
+	uint64_t fork;
+	/* The address of its master, if it is a replica, and otherwise empty. */
+	char master[SOURCE_HOST_SIZE + 8];
+} Lineage;
+
+static Lineage
+read_lineage(Slice info, const char *replication_id)
+{
+	const Slice id = info_text(info, "master_replid:"), host = info_text(info, "master_host:");
+	bool has_forked = slice_eq(info_text(info, "master_replid2:"), slice_str(replication_id));
+	Lineage l = { .is_related = has_forked || slice_eq(id, slice_str(replication_id)),
+				  .fork = has_forked ? info_number(info, "second_repl_offset:") - 1 : UINT64_MAX };
+
+	if (id.len > 0)
+		(void) snprintf(l.id, sizeof l.id, "%.*s", (int) id.len, (const char *) id.data);
+	if (host.len > 0)
+		(void) snprintf(l.master, sizeof l.master, "%.*s:%" PRIu64, (int) host.len, (const char *) host.data,
+						info_number(info, "master_port:"));
+	return l;
+}
+
+/*
+ * Says why Redis has refused to continue its stream, with the `answer` "FULLRESYNC ID OFFSET". Returns SNAPSHOT_GONE,
+ * or BUSY if *l is out of date.
+ */
+static Status
+explain_gap(const Import *m, const Lineage *l, Slice answer)
+{
+	const SourceAddress *a = &m->address;
+
+	(void) slice_take_until(&answer, ' ');
+	if (l->is_related && !slice_has_prefix(answer, slice_str(l->id)))
+		return status_fail(ST_BUSY, "Redis at %s has just begun another stream", a->shown);
+	if (l->is_related && m->offset <= l->fork)
+		return status_fail(ST_SNAPSHOT_GONE,
+						   "the connection to Redis was lost, and Redis no longer has the commands "
+						   "since then (repl-backlog-size, client-output-buffer-limit)");
+	if (a->sentinels.has_failed_over && l->is_related)
+		return status_fail(
+			ST_SNAPSHOT_GONE,
+			"Redis has lost writes in the failover: kvd may have some of the old master that the "
+			"new master %s never got",
+			a->shown);
+	if (a->sentinels.has_failed_over)
+		return status_fail(
+			ST_SNAPSHOT_GONE,
+			"after the failover, the master %s does not continue the stream that kvd has. There "
+			"was another failover, or a restart: check its data before you empty kvd",
+			a->shown);
+	if (l->master[0] != '\0')
+		return status_fail(
+			ST_SNAPSHOT_GONE,
+			"Redis at %s is a replica of %s, and has copied that master anew, as after a failover. "
+			"Name a sentinel instead, so that kvctl can follow one",
+			a->shown, l->master);
+	return status_fail(ST_SNAPSHOT_GONE,
+					   "the connection to Redis was lost, and Redis no longer has the commands since "
+					   "then. It may have restarted without its data: check that before you empty kvd");
+}
+
+/*
+ * An old master keeps sending pings and the messages of sentinels, which the new one never gets. They change no key, so
+ * kvctl can go back to the fork. Each new stream selects its database anew.
+ */
+static void
+go_back_to_fork(Follower *f, const Lineage *l)
+{
+	Import *m = f->import;
+
+	if (m->offset <= l->fork || m->offset - l->fork > f->replay.idle_bytes)
+		return;
+	f->replay.idle_bytes -= m->offset - l->fork;
+	m->offset = l->fork;
+}
+
 static Status
 try_to_continue(Follower *f)
 {
 	const Slice named = slice_str("CONTINUE ");
 	Import *m = f->import;
+	Lineage lineage;
 	RedisValue v;
 
 	source_close(&f->asked);
-	KV_TRY(source_connect(&m->source));
+	KV_TRY(sentinel_greet(m->ctl, &m->source, &v));
+	KV_TRY(source_check_answer(&m->source, &v));
+	lineage = read_lineage(v.text, m->replication_id);
+	go_back_to_fork(f, &lineage);
 	KV_TRY(source_say(&m->source, "REPLCONF capa psync2"));
 	KV_TRY(source_answer(&m->source, &v, NULL));
 	KV_TRY(source_say(&m->source, "PSYNC %s %" PRIu64, m->replication_id, m->offset + 1));
 	KV_TRY(source_expect(&m->source, &v, NULL));
+	if (!slice_has_prefix(v.text, slice_str("CONTINUE")))
+		return explain_gap(m, &lineage, v.text);
 	/* After a restart or a failover Redis has a new id, and takes the old one only for the offsets before that. */
 	if (slice_has_prefix(v.text, named))
 		(void) snprintf(m->replication_id, sizeof m->replication_id, "%.*s", (int) (v.text.len - named.len),
 						(const char *) v.text.data + named.len);
-	if (slice_has_prefix(v.text, slice_str("CONTINUE")))
-		return ST_OK;
-	/* The answer has the form FULLRESYNC ID OFFSET. */
-	(void) slice_take_until(&v.text, ' ');
-	if (!slice_has_prefix(v.text, slice_str(m->replication_id)))
-		return status_fail(ST_SNAPSHOT_GONE,
-						   "the connection to Redis was lost, and Redis no longer has the commands since "
-						   "then. It may have restarted without its data: check that before you empty kvd");
-	return status_fail(ST_SNAPSHOT_GONE,
-					   "the connection to Redis was lost, and Redis no longer has the commands "
-					   "since then (repl-backlog-size, client-output-buffer-limit)");
+	/* The offset at which to stop may have been one of the old master. */
+	f->until = 0;
+	return ST_OK;
 }
 
 static Status
 reconnect(Follower *f)
 {
+	const int attempts = f->import->address.sentinels.n > 0 ? SENTINEL_RECONNECTS : RECONNECTS;
 	Status st = try_to_continue(f);
 
-	for (int i = 0; i < RECONNECTS && st != ST_OK && st != ST_SNAPSHOT_GONE && !ending; i++) {
+	for (int i = 0; i < attempts && st != ST_OK && st != ST_SNAPSHOT_GONE && !ending; i++) {
 		(void) nanosleep(&(struct timespec){ .tv_sec = 1 }, NULL);
 		st = try_to_continue(f);
 	}
@@ -212,6 +289,8 @@ import_follow(Import *m)
 				   .heard_ns = clock_mono_ns() };
 	Status st;
 
+	if (m->address.sentinels.n > 0)
+		f.asked.silence_ms = SENTINEL_SILENCE_MS;
 	ending = 0;
 	for (int i = 0; i < 2; i++)
 		ending_catch(signals[i], on_signal, &before[i]);

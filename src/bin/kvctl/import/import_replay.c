@@ -313,7 +313,10 @@ replay_commands(Replay *r, Slice *in)
 	Status st;
 
 	while ((st = take_unit(r, *in, &unit)) == ST_OK) {
+		const uint64_t writes = r->import->commands;
+
 		KV_TRY(apply_unit(r, unit));
+		r->idle_bytes = r->import->commands > writes ? 0 : r->idle_bytes + unit.len;
 		*in = slice_of(in->data + unit.len, in->len - unit.len);
 	}
 	KV_TRY(st == ST_NOT_FOUND ? replay_send(r) : st);

@@ -325,14 +325,12 @@ count_lines(Slice text, const char *start)
  * databases than the one in the URL.
  */
 static Status
-doubt_other_data(Import *m, bool names_database)
+doubt_other_data(Import *m, Slice info, bool names_database)
 {
 	char own[INTEGER_TEXT_MAX + 4];
 	RedisValue v;
 
-	KV_TRY(source_say(&m->source, "INFO"));
-	KV_TRY(source_answer(&m->source, &v, NULL));
-	if (count_lines(v.text, "cluster_enabled:1") > 0)
+	if (count_lines(info, "cluster_enabled:1") > 0)
 		KV_TRY(import_doubt(m, "this server is one node of a Redis Cluster and has only its own slots, so "
 							   "each master has to be imported"));
 	KV_TRY(source_say(&m->source, "INFO keyspace"));
@@ -355,13 +353,11 @@ copy_server(Import *m, bool names_database)
 
 	progress_start(&m->progress, m->progress.shown, 0, "imported");
 	m->progress.unit = "key";
-	KV_TRY(source_connect(&m->source));
-	KV_TRY(source_say(&m->source, "PING"));
-	KV_TRY(source_answer(&m->source, &v, NULL));
+	KV_TRY(sentinel_greet(m->ctl, &m->source, &v));
 	if (v.kind == REDIS_ERROR && slice_has_prefix(v.text, slice_str("NOAUTH")))
 		return status_fail(ST_LOGIN_NEEDED,
 						   "Redis wants a password: put it into the URL, or into REDISCLI_AUTH");
-	KV_TRY(doubt_other_data(m, names_database));
+	KV_TRY(doubt_other_data(m, v.text, names_database));
 	KV_TRY(source_say(&m->source, "REPLCONF version " VALKEY_VERSION));
 	KV_TRY(source_answer(&m->source, &v, NULL));
 	KV_TRY(source_say(&m->source, "REPLCONF capa eof"));

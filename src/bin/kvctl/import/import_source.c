@@ -66,30 +66,56 @@ parse_login(const char *p, const char *at, SourceAddress *out)
 	return st;
 }
 
+void
+source_address_move(SourceAddress *a, const SourcePlace *to)
+{
+	memcpy(a->host, to->host, sizeof a->host);
+	a->port = to->port;
+	(void) snprintf(a->shown, sizeof a->shown, a->port != 0 ? "%s:%u" : "%s", to->host, to->port);
+}
+
+/* Parses the end of a URL, which is empty, or "?master=NAME" for a sentinel that watches several masters. */
+static bool
+parse_master(const char *query, Sentinels *out)
+{
+	const size_t len = strlen("?master=");
+
+	if (*query == '\0')
+		return true;
+	if (!begins_with(query, "?master=") || query[len] == '\0' || strlen(query + len) >= sizeof out->master)
+		return false;
+	(void) snprintf(out->master, sizeof out->master, "%s", query + len);
+	return true;
+}
+
 static Status
 parse_host_and_port(const char *p, SourceAddress *out)
 {
-	size_t bracket = *p == '[', len = strcspn(p + bracket, bracket ? "]" : ":/"), digits;
+	size_t bracket = *p == '[', len = strcspn(p + bracket, bracket ? "]" : ":/?"), digits;
 	uint64_t port = REDIS_PORT, database = 0;
 	bool valid = len > 0 && len < sizeof out->host && (!bracket || p[len + 1] == ']');
+	SourcePlace place = { 0 };
 
 	if (valid) {
-		memcpy(out->host, p + bracket, len);
+		memcpy(place.host, p + bracket, len);
 		p += len + 2 * bracket;
 	}
 	if (valid && *p == ':') {
-		digits = strcspn(++p, "/");
+		digits = strcspn(++p, "/?");
 		valid = integer_parse_u64(slice_of(p, digits), &port) && port > 0 && port <= UINT16_MAX;
 		p += digits;
 	}
-	if (valid && *p != '\0' && strcmp(p, "/") != 0) {
-		valid = *p == '/' && integer_parse_u64(slice_str(p + 1), &database) && database <= INT32_MAX;
-		out->database = (int) (database & INT32_MAX);
+	if (valid && *p == '/') {
+		digits = strcspn(++p, "?");
+		valid = digits == 0 || (integer_parse_u64(slice_of(p, digits), &database) && database <= INT32_MAX);
+		out->database = digits > 0 ? (int) (database & INT32_MAX) : -1;
+		p += digits;
 	}
-	out->port = (uint16_t) port;
-	(void) snprintf(out->shown, sizeof out->shown, "%s:%u", out->host, out->port);
-	return valid ? ST_OK
-				 : status_fail(ST_USAGE, "write the server as redis://USER:PASSWORD@HOST:PORT/DATABASE");
+	if (!valid || !parse_master(p, &out->sentinels))
+		return status_fail(ST_USAGE, "write the server as redis://USER:PASSWORD@HOST:PORT/DATABASE");
+	place.port = (uint16_t) port;
+	source_address_move(out, &place);
+	return ST_OK;
 }
 
 /* Parses the address of a Unix socket. The first `len` bytes of `path` are the path, and "?db=N" may follow. */
@@ -173,6 +199,12 @@ add_causes_of_tls(const SourceAddress *a)
 					   a->side);
 }
 
+static int
+silence_ms(const Source *s)
+{
+	return s->silence_ms != 0 ? s->silence_ms : SILENCE_MS;
+}
+
 static Status
 lost(const Source *s, ssize_t code)
 {
@@ -180,7 +212,8 @@ lost(const Source *s, ssize_t code)
 	Status st;
 
 	if (code == CONN_AGAIN)
-		return status_fail(ST_CLOSED, "Redis at %s has been silent for a minute", a->shown);
+		return status_fail(ST_CLOSED, "Redis at %s has been silent for %d seconds", a->shown,
+						   silence_ms(s) / 1000);
 	st = code == CONN_BROKEN
 			 ? conn_failed(&s->conn, ST_CLOSED, "the connection to Redis at %s broke", a->shown)
 			 : status_fail(ST_CLOSED, "Redis at %s has closed the connection", a->shown);
@@ -190,7 +223,7 @@ lost(const Source *s, ssize_t code)
 Status
 source_send(Source *s)
 {
-	uint64_t until_ns = clock_mono_ns() + SILENCE_MS * MS_NS;
+	uint64_t until_ns = clock_mono_ns() + (uint64_t) silence_ms(s) * MS_NS;
 
 	for (size_t at = 0; at < s->out.len;) {
 		ssize_t n = conn_send(&s->conn, s->out.data + at, s->out.len - at);
@@ -232,11 +265,11 @@ source_receive(Source *s, int wait_ms)
 Status
 source_await(Source *s)
 {
-	uint64_t until_ns = clock_mono_ns() + SILENCE_MS * MS_NS;
+	uint64_t until_ns = clock_mono_ns() + (uint64_t) silence_ms(s) * MS_NS;
 	Status st = ST_TIMEOUT;
 
 	while (st == ST_TIMEOUT && !ctl_interrupted && clock_mono_ns() < until_ns)
-		st = source_receive(s, SILENCE_MS);
+		st = source_receive(s, silence_ms(s));
 	if (st != ST_TIMEOUT)
 		return st;
 	return ctl_interrupted ? status_fail(ST_CLOSED, "interrupted") : lost(s, CONN_AGAIN);
@@ -290,14 +323,58 @@ source_answer(Source *s, RedisValue *v, Slice *elements)
 }
 
 Status
-source_expect(Source *s, RedisValue *v, Slice *elements)
+source_check_answer(const Source *s, const RedisValue *v)
 {
-	KV_TRY(source_answer(s, v, elements));
 	if (v->kind != REDIS_ERROR)
 		return ST_OK;
 	return status_fail(ST_BAD_REQUEST, "Redis at %s answers: %.*s", s->address->shown,
 					   (int) (v->text.len < STATUS_DETAIL_MAX ? v->text.len : STATUS_DETAIL_MAX),
 					   (const char *) v->text.data);
+}
+
+Status
+source_expect(Source *s, RedisValue *v, Slice *elements)
+{
+	KV_TRY(source_answer(s, v, elements));
+	return source_check_answer(s, v);
+}
+
+Slice
+info_text(Slice info, const char *name)
+{
+	Slice wanted = slice_str(name);
+
+	for (size_t i = 0; i < info.len; i++) {
+		Slice line = slice_of(info.data + i + 1, info.len - i - 1);
+		size_t end = wanted.len;
+
+		if (info.data[i] != '\n' || !slice_has_prefix(line, wanted))
+			continue;
+		while (end < line.len && line.data[end] != '\r')
+			end++;
+		return slice_of(line.data + wanted.len, end - wanted.len);
+	}
+	return slice_of(NULL, 0);
+}
+
+uint64_t
+info_number(Slice info, const char *name)
+{
+	uint64_t n;
+
+	return integer_parse_u64(info_text(info, name), &n) ? n : 0;
+}
+
+/* ---- connecting */
+
+Status
+source_log_in(Source *s, Slice user, Slice password)
+{
+	const Slice login[] = { slice_str("AUTH"), user.len > 0 ? user : password, password };
+	RedisValue v;
+
+	KV_TRY(redis_put_command(&s->out, login, user.len > 0 ? 3 : 2));
+	return source_expect(s, &v, NULL);
 }
 
 static Status
@@ -323,8 +400,6 @@ Status
 source_connect(Source *s)
 {
 	const SourceAddress *a = s->address;
-	Slice login[3] = { slice_str("AUTH"), slice_buf(&a->user), slice_buf(&a->password) };
-	RedisValue v;
 	int fd;
 
 	source_close(s);
@@ -334,12 +409,7 @@ source_connect(Source *s)
 	conn_open(&s->conn, fd);
 	if (a->tls && encrypt(s) != ST_OK)
 		return status_prefix(ST_PROTOCOL, "Redis at %s", a->shown);
-	if (a->password.len == 0)
-		return ST_OK;
-	if (a->user.len == 0)
-		login[1] = login[2];
-	KV_TRY(redis_put_command(&s->out, login, a->user.len > 0 ? 3 : 2));
-	return source_expect(s, &v, NULL);
+	return a->password.len > 0 ? source_log_in(s, slice_buf(&a->user), slice_buf(&a->password)) : ST_OK;
 }
 
 void

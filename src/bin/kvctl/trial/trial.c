@@ -59,17 +59,22 @@ trial_host_of(Slice client, char out[TRIAL_CLIENT_MAX])
 
 /* ---- Redis */
 
-Status
-trial_connect(Trial *t)
+static Status
+check_connected(Status st)
 {
 	char why[STATUS_DETAIL_MAX];
-	Status st = source_connect(&t->source);
 
 	if (st != ST_BAD_REQUEST)
 		return st;
 	/* A server without AUTH quotes its arguments. */
 	(void) snprintf(why, sizeof why, "%s", status_detail());
 	return status_fail(ST_LOGIN_FAILED, "%.*s", (int) error_before_quote(slice_str(why)).len, why);
+}
+
+Status
+trial_connect(Trial *t)
+{
+	return check_connected(source_connect(&t->source));
 }
 
 Status
@@ -91,16 +96,28 @@ greet(Trial *t)
 {
 	RedisValue v;
 
-	KV_TRY(trial_connect(t));
-	KV_TRY(source_say(&t->source, "INFO server"));
-	KV_TRY(source_answer(&t->source, &v, NULL));
+	KV_TRY(check_connected(sentinel_greet(t->ctl, &t->source, &v)));
 	if (v.kind == REDIS_ERROR && slice_has_prefix(v.text, slice_str("NOAUTH")))
 		return status_fail(ST_LOGIN_NEEDED,
 						   "Redis wants a password: put it into the URL, or into REDISCLI_AUTH");
-	if (slice_eq(trial_info_field(v.text, "redis_mode:"), slice_str("sentinel")) ||
-		slice_eq(trial_info_field(v.text, "server_mode:"), slice_str("sentinel")))
-		return status_fail(ST_USAGE, "%s is a Sentinel: name the master that it watches", t->address.shown);
 	return ST_OK;
+}
+
+/* Some libraries look for the master's name in a list, so kvd has to use the same one. */
+static void
+report_sentinels(Trial *t)
+{
+	const Sentinels *all = &t->address.sentinels;
+	char fix[sizeof all->master + 160];
+
+	if (all->n == 0)
+		return;
+	(void) snprintf(fix, sizeof fix,
+					"Give them a gateway as their only sentinel (doc/gateway.md), and run: kvctl config set "
+					"--all sentinel_master_name %s",
+					all->master);
+	trial_add(t, SEVERITY_ADVICE, "sentinel", NULL, fix, "programs may ask sentinels for the master %s",
+			  all->master);
 }
 
 /* ---- the steps */
@@ -162,6 +179,7 @@ run_steps(Trial *t, const Args *a)
 		KV_TRY(trial_replay(t));
 	trial_report_databases(t);
 	trial_report_scripts(t);
+	report_sentinels(t);
 	KV_TRY(trial_report_commands(t));
 	return t->report.out_of_memory ? status_fail(ST_OUT_OF_MEMORY, "no memory for the findings") : ST_OK;
 }
