@@ -12,8 +12,6 @@
 #define VERSION_WITH_CHECKSUM 5
 #define VERSION_REDIS_8_8 14
 
-enum { MODULE_END, MODULE_SIGNED, MODULE_UNSIGNED, MODULE_FLOAT, MODULE_DOUBLE, MODULE_STRING };
-
 /* ---- payloads */
 
 int
@@ -141,12 +139,11 @@ read_checksum(RdbReader *r)
 }
 
 Status
-rdb_skip_module_data(RdbReader *r)
+rdb_skip_module_values(RdbReader *r)
 {
 	uint8_t number[8];
 	uint64_t kind;
 
-	KV_TRY(rdb_skip_lengths(r, 1)); /* This is the module's id. */
 	do {
 		KV_TRY(rdb_read_length(r, &kind));
 		if (kind == MODULE_SIGNED || kind == MODULE_UNSIGNED)
@@ -245,7 +242,7 @@ read_own_opcode(RdbReader *r, uint8_t opcode)
 	case OPCODE_KEY_METADATA:
 		return status_fail(
 			ST_BAD_VERSION,
-			"a module has given metadata to a key, and kvd has no modules; remove that metadata in Redis");
+			"a module has given metadata to a key, which kvd cannot keep; remove that metadata in Redis");
 	default:
 		return fail_unknown(opcode);
 	}
@@ -272,7 +269,8 @@ read_opcode(RdbReader *r, uint8_t opcode, RdbRecord *record)
 	case OPCODE_FREQUENCY:
 		return rdb_read_byte(r, &opcode);
 	case OPCODE_MODULE_DATA:
-		return rdb_skip_module_data(r);
+		KV_TRY(rdb_skip_lengths(r, 1)); /* This is the module's id. */
+		return rdb_skip_module_values(r);
 	case OPCODE_PROPERTY:
 		return read_property(r);
 	case OPCODE_EXPIRE_MS:

@@ -11,6 +11,7 @@
 #include "common/big_endian.h"
 #include "common/integer.h"
 #include "rdb/rdb.h"
+#include "types/json_value.h"
 
 #define RDB_VERSION_7_4 12
 
@@ -86,6 +87,9 @@ enum {
 	OPCODE_END = 255
 };
 
+/* The kinds of the values that a module has stored. */
+enum { MODULE_END, MODULE_SIGNED, MODULE_UNSIGNED, MODULE_FLOAT, MODULE_DOUBLE, MODULE_STRING };
+
 /* The first byte of a length. */
 #define RDB_LENGTH_14 0x40
 #define RDB_LENGTH_32 0x80
@@ -130,8 +134,20 @@ KV_CHECK Status rdb_read_length(RdbReader *r, uint64_t *n);
 KV_CHECK Status rdb_skip_lengths(RdbReader *r, int n);
 
 /* ---- rdb_file.c */
-/* Skips the value of a module's key, or a module's own state. */
-KV_CHECK Status rdb_skip_module_data(RdbReader *r);
+/* Skips what follows the id of a module, in the value of its key or in its own state. */
+KV_CHECK Status rdb_skip_module_values(RdbReader *r);
+
+/* ---- rdb_json.c */
+/* Reads a module's value. A JSON document is one item, in normal form. Any other is skipped, and sets r->lacks. */
+KV_CHECK Status rdb_read_module(RdbReader *r, ItemVisit visit, void *arg);
+KV_CHECK Status rdb_write_document(RdbWriter *w, Slice text);
+
+/* ---- rdb_cbor.c */
+/*
+ * Replaces the contents of `out` by the JSON text of one CBOR value. Returns CORRUPT for what Redis never writes,
+ * BAD_VERSION for an unknown tag, BAD_REQUEST beyond JSON_DEPTH_MAX, and VALUE_TOO_LARGE soon after text_max bytes.
+ */
+KV_CHECK Status cbor_to_json(Slice cbor, size_t text_max, JsonBudget *budget, Buf *out);
 
 /* ---- rdb_packed.c: the encodings that keep many elements in one string */
 

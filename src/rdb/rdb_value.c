@@ -231,13 +231,13 @@ read_template_hash(const Value *v)
 	return rdb_read_template_hash(v->reader, v->visit, v->arg);
 }
 
-/* ---- values that kvd cannot store */
-
 static Status
-skip_module(const Value *v)
+read_module(const Value *v)
 {
-	return rdb_skip_module_data(v->reader);
+	return rdb_read_module(v->reader, v->visit, v->arg);
 }
+
+/* ---- values that kvd cannot store */
 
 /*
  * Skips an array of Redis 8. It has the number of its elements, and perhaps the position of the last insertion. Each
@@ -297,7 +297,7 @@ static const Encoding encodings[RDB_ENCODINGS] = {
 	[RDB_HASH_LISTPACK_OWN_TEMPLATE] = { .lacks = OWN_TEMPLATE },
 	[RDB_HASH_OWN_TEMPLATE] = { .lacks = OWN_TEMPLATE },
 	[RDB_HASH_DEADLINES_RC] = { .read = read_redis_hash, .type = TYPE_HASH },
-	[RDB_MODULE] = { .read = skip_module, .lacks = "its value belongs to a module, and kvd has no modules" },
+	[RDB_MODULE] = { .read = read_module, .type = TYPE_JSON },
 	[RDB_ARRAY] = { .read = skip_array, .lacks = "it is an array of Redis 8, which kvd lacks" },
 };
 

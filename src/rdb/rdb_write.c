@@ -311,9 +311,11 @@ begin_value(RdbWriter *w, const Slice *key, CollectionType type, uint64_t count)
 {
 	static const uint8_t encodings[] = { [TYPE_NONE] = RDB_STRING, [TYPE_HASH] = RDB_HASH,
 										 [TYPE_LIST] = RDB_LIST,   [TYPE_SET] = RDB_SET,
-										 [TYPE_ZSET] = RDB_ZSET,   [TYPE_STREAM] = RDB_STREAM_2 };
+										 [TYPE_ZSET] = RDB_ZSET,   [TYPE_STREAM] = RDB_STREAM_2,
+										 [TYPE_JSON] = RDB_MODULE };
 	uint8_t encoding = encodings[type];
 
+	w->type = type;
 	w->count = count;
 	w->written = w->groups = w->ambiguous_size = 0;
 	w->first_id = (StreamId){ 0 };
@@ -328,7 +330,7 @@ begin_value(RdbWriter *w, const Slice *key, CollectionType type, uint64_t count)
 		KV_TRY(rdb_write_string(w, *key));
 	if (encoding == RDB_HASH_DEADLINES) /* The deadlines that follow count from this one, plus 1. */
 		KV_TRY(put_fixed(&w->out, 1));
-	if (type == TYPE_NONE)
+	if (type == TYPE_NONE || type == TYPE_JSON)
 		return ST_OK;
 	w->compact.value_at = w->out.len;
 	KV_TRY(rdb_put_length(&w->out, type == TYPE_STREAM ? (count + NODE_ENTRIES - 1) / NODE_ENTRIES : count));
@@ -359,6 +361,8 @@ write_element(RdbWriter *w, const Item *item)
 {
 	uint64_t bits;
 
+	if (w->type == TYPE_JSON)
+		return rdb_write_document(w, item->member);
 	KV_TRY(rdb_write_string(w, item->member));
 	memcpy(&bits, &item->score, sizeof bits);
 	return item->kind == ITEM_SCORED ? put_fixed(&w->out, bits) : ST_OK;

@@ -28,7 +28,7 @@ say_why('A file that kvd cannot take is refused with the key and the cause, befo
 my $good = "\0" . rdb_string('good') . rdb_string('value');
 my $whole = rdb_file('REDIS0010', $good);
 for my $case (
-	[ rdb_file('REDIS0010', $good, "\7" . rdb_string("json\n")), qr/key "json\\n": its value belongs to a module/ ],
+	[ rdb_file('REDIS0010', $good, "\7" . rdb_string("m\n") . "\1"), qr/key "m\\n": its value belongs to a module/ ],
 	[ rdb_file('VALKEY080', $good, "\x40" . rdb_string('new')), qr/key "new": its value has the type 64/ ],
 	[ rdb_file('REDIS0010', $good, "\x10" . rdb_string('h') . rdb_string('garbage')),
 		qr/key "h": a listpack is damaged/ ],

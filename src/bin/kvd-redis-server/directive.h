@@ -95,6 +95,7 @@ KV_CHECK Status parse_policy(const Directive *d, Value *v);
 KV_CHECK Status parse_databases(const Directive *d, Value *v);
 KV_CHECK Status parse_script_time(const Directive *d, Value *v);
 KV_CHECK Status parse_output_limits(const Directive *d, Value *v);
+KV_CHECK Status parse_module(const Directive *d, Value *v);
 KV_CHECK Status parse_dir(const Directive *d, Value *v);
 KV_CHECK Status parse_include(const Directive *d, Value *v);
 

@@ -11,6 +11,7 @@
 #include <unistd.h>
 
 #include "common/integer.h"
+#include "common/redis_advice.h"
 #include "common/redis_events.h"
 #include "directive.h"
 
@@ -235,6 +236,17 @@ parse_output_limits(const Directive *d, Value *v)
 }
 
 /* Changes the working directory at once, as Redis does, so that later relative paths start there. */
+/* Only the name of its file tells which module a line loads. These are the names for JSON in Redis and in Valkey. */
+Status
+parse_module(const Directive *, Value *v)
+{
+	const char *path = text_of("%.*s", (int) strcspn(v->text, " "), v->text), *slash = strrchr(path, '/');
+
+	if (index_of_word("rejson.so librejson.so redisjson.so libjson.so", slash != NULL ? slash + 1 : path) < 0)
+		return status_fail(ST_USAGE, "not supported. " ADVICE_MODULES);
+	return ST_OK;
+}
+
 Status
 parse_dir(const Directive *d, Value *v)
 {

@@ -12,7 +12,7 @@
 	"For replicas, make a cluster (doc/cluster.md). To copy a running Redis, use kvctl import --follow."
 #define ADVICE_MIN_REPLICAS "Make a cluster, in which a majority has each write (doc/cluster.md)."
 #define ADVICE_CLUSTER "Set up shards with hashed keys (doc/shards.md)."
-#define ADVICE_MODULES "kvd has no modules. Remove the directive if no program uses this one."
+#define ADVICE_MODULES "kvd has only JSON. Remove the directive if no program uses this module."
 #define ADVICE_ACLFILE                                                                                       \
 	"Its lines are user directives, so name the file with include instead. "                                 \
 	"Write each password there as >PASSWORD, not as a hash."

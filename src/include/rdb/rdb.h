@@ -53,7 +53,7 @@ rdb_newest_version(int version)
 typedef Status (*RdbSource)(void *arg, Slice *bytes);
 
 /*
- * The state of reading RDB data. Set the first five members, and leave the others zero. Free it with rdb_reader_free().
+ * The state of reading RDB data. Set the first six members, and leave the others zero. Free it with rdb_reader_free().
  */
 typedef struct RdbReader {
 	/* The input that is at hand, and not read yet. */
@@ -65,6 +65,8 @@ typedef struct RdbReader {
 	size_t string_max;
 	/* If this is true, a wrong checksum at the end of a file is accepted. */
 	bool ignores_checksum;
+	/* What the work on JSON documents counts against, or NULL. */
+	struct JsonBudget *budget;
 
 	/* The number and the checksum of the bytes that were read. */
 	uint64_t offset, crc;
@@ -102,8 +104,8 @@ KV_CHECK Status rdb_read_byte(RdbReader *r, uint8_t *byte);
 KV_CHECK Status rdb_read_string(RdbReader *r, Buf *out);
 
 /*
- * Sets *type from the first byte of a value. TYPE_NONE stands for a string. Returns BAD_VERSION if kvd cannot read that
- * encoding.
+ * Sets *type from the first byte of a value. TYPE_NONE stands for a string, and TYPE_JSON for the value of any module.
+ * Returns BAD_VERSION if kvd cannot read that encoding.
  */
 KV_CHECK Status rdb_type_of(const RdbReader *r, uint8_t encoding, CollectionType *type);
 /*
@@ -210,7 +212,8 @@ typedef struct RdbWriter {
 	bool needs_items_again;
 	RdbCompact compact;
 	Buf lzf, lzf_table;
-	/* The remaining fields describe the value that is being written. Except for `count`, only a stream needs them. */
+	/* The remaining fields describe the value that is being written. Most of them only a stream needs. */
+	CollectionType type;
 	uint64_t count, written;
 	StreamId first_id, node_id;
 	Buf node, node_entry, pending, consumers, owned;

@@ -229,6 +229,7 @@ add_stream(FuzzAdd add)
 
 #define BYTES(text) slice_of(text, sizeof(text) - 1)
 
+#define JSON_ID "\7\x81\x45\xe2\x52\x38\xdf\x91\x2c"
 #define NO_CHECKSUM "\0\0\0\0\0\0\0\0"
 
 /* Two templates with a hash each, Valkey's hash with deadlines in a newer version, and a payload for a replica. */
@@ -267,6 +268,9 @@ fuzz_seeds(FuzzAdd add)
 		BYTES("\16\1\20\20\0\0\0\0\0\0\0\2\0\0\1m\3\xf3\xff"),
 		BYTES("\20\15\15\0\0\0\2\0\x81k\2\xdf\1\2\xff"),
 		BYTES("\22\2\1\1p\2\17\17\0\0\0\2\0\xe0\1s\3\xf1\1\2\3\xff"),
+		BYTES(JSON_ID "\3\5\17{\"a\": [1e2,\"\"]}\0"),
+		BYTES(JSON_ID "\4\5\40\xa2\x61\x61\x85\x20\xf6\xf9\x3e\0\xd8\x55\x44\x9a\x99\x99\x3e\xd8\x48\x41\xff"
+					  "\x61\x62\xda\0\1\0\0\x44\x80\x3f\0\xc0\0"),
 		BYTES("\33\0\0\1\1\0\0\0\0\1\1\1g\0\0\0\0\0\0\1\1\1\1p\1\1i\1\1\0\0"),
 	};
 	const Slice answer =

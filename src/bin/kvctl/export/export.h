@@ -105,6 +105,8 @@ struct Export {
 	bool has_sent;
 	/* True once Redis has shown that it accepts deadlines for the fields of hashes. */
 	bool takes_deadlines;
+	/* True once Redis has shown that it has the commands for JSON. */
+	bool takes_documents;
 	/* The number of keys that Redis had evicted before the export. */
 	uint64_t evicted;
 	/* The number of commands that Redis counts as writes and that were added since the connection was opened. */

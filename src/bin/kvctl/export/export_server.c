@@ -28,6 +28,7 @@
 #define FIELD_DEADLINE_LAST ((UINT64_C(1) << 46) - 86400000)
 
 #define TOO_MANY_CLIENTS "ERR max number of clients"
+#define NEEDS_JSON "kvd has JSON documents, which need Redis 8 or a module for JSON"
 /* The smallest value that Redis allows for client-query-buffer-limit. */
 #define CLIENT_LIMIT_MIN (1u << 20)
 
@@ -45,6 +46,8 @@ static const struct {
 	{ "READONLY ", true, NULL }, /* after a failover, the address may lead to the new master */
 	{ TOO_MANY_CLIENTS, true, NULL },
 	{ "ERR Protocol error: invalid bulk length", false, "raise Redis' proto-max-bulk-len" },
+	{ "ERR unknown command 'JSON.SET'", false, NEEDS_JSON },
+	{ "ERR unknown command `JSON.SET`", false, NEEDS_JSON },
 };
 
 static Status
@@ -331,11 +334,32 @@ try_deadlines(Export *e)
 	return st == ST_BAD_REQUEST ? name_key(e->key.name, server_explain_deadlines(v.text)) : st;
 }
 
+/*
+ * Tests whether Redis has JSON.SET, before the key is deleted there. Without arguments, the command fails in any case.
+ * A transaction needs no test, because an unknown command makes Redis refuse all of it.
+ */
+static Status
+try_documents(Export *e)
+{
+	RedisValue v;
+	Status st;
+
+	if (e->takes_documents || e->in_transaction || e->target_is_kvd)
+		return ST_OK;
+	KV_TRY(server_settle(e));
+	KV_TRY(source_say(&e->server, "JSON.SET"));
+	st = server_expect(&e->server, &v, NULL);
+	e->takes_documents = st == ST_BAD_REQUEST && !slice_has_prefix(v.text, slice_str("ERR unknown command"));
+	return e->takes_documents || st == ST_OK ? ST_OK : name_key(e->key.name, st);
+}
+
 static Status
 begin_key(Export *e)
 {
 	const Slice word[] = { slice_str("UNLINK"), e->key.name };
 
+	if (e->key.type == TYPE_JSON)
+		KV_TRY(try_documents(e));
 	if (e->key.type == TYPE_NONE)
 		return ST_OK;
 	buf_clear(&e->writer.out);
@@ -362,9 +386,11 @@ expire_key(Export *e)
 static Status
 add_elements(Export *e)
 {
-	static const char *const commands[] = {
-		[TYPE_HASH] = "HSET", [TYPE_LIST] = "RPUSH", [TYPE_SET] = "SADD", [TYPE_ZSET] = "ZADD"
-	};
+	static const char *const commands[] = { [TYPE_HASH] = "HSET",
+											[TYPE_LIST] = "RPUSH",
+											[TYPE_SET] = "SADD",
+											[TYPE_ZSET] = "ZADD",
+											[TYPE_JSON] = "JSON.SET" };
 	Buf *out = &e->server.out;
 
 	if (e->n_words == 0)
@@ -422,6 +448,8 @@ add_item(Export *e, const Item *item)
 																	 "512 MB: export to a file"));
 	if (e->key.type == TYPE_STREAM)
 		return rdb_write_item(&e->writer, item);
+	if (e->key.type == TYPE_JSON)
+		KV_TRY(add_word(e, slice_str(".")));
 	if (item->kind == ITEM_SCORED)
 		KV_TRY(add_word(e, item_score_text(item->score, room)));
 	KV_TRY(add_word(e, item->member));
@@ -527,7 +555,7 @@ server_forget(Export *e)
 	buf_free(&e->queued);
 	e->n_words = e->n_queued = e->writes = e->sent_writes = 0;
 	e->selected = 0;
-	e->in_transaction = e->out_of_step = e->takes_deadlines = false;
+	e->in_transaction = e->out_of_step = e->takes_deadlines = e->takes_documents = false;
 }
 
 Status

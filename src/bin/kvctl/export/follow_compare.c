@@ -14,6 +14,7 @@
 #include "common/kv_assert.h"
 #include "follow.h"
 #include "port/clock.h"
+#include "types/json_value.h"
 
 #define KEYS_AT_ONCE 2048
 #define BYTES_AT_ONCE (1u << 20)
@@ -80,6 +81,30 @@ earliest_in_kvd(const Comparison *c, uint64_t expire_ms)
 }
 
 /*
+ * Returns a hash of a JSON value in normal form. Redis may keep the doubles of an array as floats, so doubles count
+ * only with that precision.
+ */
+static uint64_t
+hash_json(Slice value, int depth)
+{
+	const JsonKind kind = json_kind(value);
+	JsonChildren child = json_children(value);
+	uint64_t hash = kind;
+
+	if (kind == JSON_DOUBLE)
+		return hash64(&(float){ (float) json_double(value) }, sizeof(float), hash);
+	if ((kind != JSON_ARRAY && kind != JSON_OBJECT) || depth > JSON_DEPTH_MAX)
+		return hash64(value.data, value.len, hash);
+	while (json_next_child(&child)) {
+		const uint64_t parts[] = { hash64(child.name.data, child.name.len, 0),
+								   hash_json(child.value, depth + 1) };
+
+		hash = hash64(parts, sizeof parts, hash);
+	}
+	return hash;
+}
+
+/*
  * An ItemVisit that adds one element to Comparison.digest. It leaves out what time or a read changes, and what older
  * formats of streams lack.
  */
@@ -105,7 +130,10 @@ digest_item(void *comparison, const Item *given)
 		item.member = slice_of(item.member.data + HYPERLOGLOG_HEAD, item.member.len - HYPERLOGLOG_HEAD);
 	buf_clear(&c->item);
 	KV_TRY(item_encode(&c->item, &item));
-	c->digest.sum += hash64(c->item.data, c->item.len, c->digest.type == TYPE_LIST ? c->digest.items : 0);
+	if (c->digest.type == TYPE_JSON)
+		c->digest.sum += hash_json(item.member, 0);
+	else
+		c->digest.sum += hash64(c->item.data, c->item.len, c->digest.type == TYPE_LIST ? c->digest.items : 0);
 	c->digest.items++;
 	c->bytes += c->item.len;
 	return ST_OK;

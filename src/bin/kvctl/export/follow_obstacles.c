@@ -18,7 +18,7 @@ typedef struct Rehearsal {
 	uint32_t tried;
 } Rehearsal;
 
-enum { TRY_UNLINK = TYPE_STREAM + 1, TRY_PEXPIRE, TRY_HPEXPIRE };
+enum { TRY_UNLINK = TYPE_LAST + 1, TRY_PEXPIRE, TRY_HPEXPIRE };
 
 /*
  * Queues one kind of command, once, to see whether Redis refuses it. Redis checks the name, the number of words and the
@@ -30,11 +30,11 @@ try_command(Rehearsal *r, int which)
 	static const struct {
 		const char *name;
 		size_t words;
-	} commands[] = { [TYPE_NONE] = { "SET", 3 },        [TYPE_HASH] = { "HSET", 4 },
-					 [TYPE_LIST] = { "RPUSH", 3 },      [TYPE_SET] = { "SADD", 3 },
-					 [TYPE_ZSET] = { "ZADD", 4 },       [TYPE_STREAM] = { "RESTORE", 4 },
-					 [TRY_UNLINK] = { "UNLINK", 2 },    [TRY_PEXPIRE] = { "PEXPIRE", 3 },
-					 [TRY_HPEXPIRE] = { "HPEXPIRE", 6 } };
+	} commands[] = { [TYPE_NONE] = { "SET", 3 },       [TYPE_HASH] = { "HSET", 4 },
+					 [TYPE_LIST] = { "RPUSH", 3 },     [TYPE_SET] = { "SADD", 3 },
+					 [TYPE_ZSET] = { "ZADD", 4 },      [TYPE_STREAM] = { "RESTORE", 4 },
+					 [TYPE_JSON] = { "JSON.SET", 4 },  [TRY_UNLINK] = { "UNLINK", 2 },
+					 [TRY_PEXPIRE] = { "PEXPIRE", 3 }, [TRY_HPEXPIRE] = { "HPEXPIRE", 6 } };
 	const Slice one = slice_str("1"), key = r->export.key.name;
 	const Slice word[] = { slice_str(commands[which].name), key, one, one, one, one };
 	RedisValue v;

@@ -21,6 +21,7 @@
 
 #define SCAN_COUNT "1000"
 #define KEEP_ALIVE_MS 1000
+#define COMMAND_NAME_MAX 64
 
 typedef struct WriteCommand {
 	/* The name of the command, in lower case. */
@@ -95,6 +96,17 @@ describe_rise(WriteCommand *c, uint64_t calls, Counts *out)
 	c->calls = calls;
 }
 
+/* Returns the name in lower case. valkey-json has capitals. */
+static Slice
+lower_name(Slice name, char room[COMMAND_NAME_MAX])
+{
+	size_t len = min_u64(name.len, COMMAND_NAME_MAX);
+
+	for (size_t i = 0; i < len; i++)
+		room[i] = (char) tolower(name.data[i]);
+	return slice_of(room, len);
+}
+
 /* Adds up the calls of write commands in INFO commandstats, whose lines are "cmdstat_NAME:calls=N,...". */
 static void
 sum_calls(Follow *f, Slice stats, Counts *out)
@@ -102,7 +114,8 @@ sum_calls(Follow *f, Slice stats, Counts *out)
 	out->writes = 0;
 	while (stats.len > 0) {
 		Slice line = slice_take_until(&stats, '\n'), kind = slice_take_until(&line, '_');
-		WriteCommand *c = key_table_find(&f->write_commands, slice_take_until(&line, ':'));
+		char room[COMMAND_NAME_MAX];
+		WriteCommand *c = key_table_find(&f->write_commands, lower_name(slice_take_until(&line, ':'), room));
 		uint64_t calls;
 
 		if (c == NULL || !slice_eq(kind, slice_str("cmdstat")) ||
@@ -215,6 +228,14 @@ target_check(Follow *f, uint64_t own)
 }
 
 static Status
+add_write_command(Follow *f, Slice name)
+{
+	char room[COMMAND_NAME_MAX];
+
+	return key_table_entry(&f->write_commands, lower_name(name, room)) != NULL ? ST_OK : ST_OUT_OF_MEMORY;
+}
+
+static Status
 learn_write_commands(Follow *f)
 {
 	RedisValue list, name;
@@ -227,9 +248,11 @@ learn_write_commands(Follow *f)
 		return st == ST_BAD_REQUEST ? ST_OK : st;
 	for (size_t i = 0; i < list.count; i++) {
 		KV_TRY(redis_take(&names, &name));
-		if (key_table_entry(&f->write_commands, name.text) == NULL)
-			return ST_OUT_OF_MEMORY;
+		KV_TRY(add_write_command(f, name.text));
 	}
+	/* Before Redis 8, the categories leave out the commands of modules. */
+	for (names = slice_str(JSON_WRITES); names.len > 0;)
+		KV_TRY(add_write_command(f, slice_take_until(&names, ' ')));
 	return ST_OK;
 }
 

@@ -279,8 +279,8 @@ check_key(Replay *r, const Touched *t, void *command)
 static bool
 may_make_collection(const Slice *word)
 {
-	static const char *const starts[] = { "h",      "l",     "rp",   "sadd", "smove", "sunion",
-										  "sinter", "sdiff", "sort", "z",    "geo",   "x" };
+	static const char *const starts[] = { "h",     "l",    "rp", "sadd", "smove", "sunion", "sinter",
+										  "sdiff", "sort", "z",  "geo",  "x",     "json" };
 
 	for (size_t i = 0; i < sizeof starts / sizeof *starts; i++)
 		if (word[0].len >= strlen(starts[i]) && word_is(slice_of(word[0].data, strlen(starts[i])), starts[i]))

@@ -225,7 +225,8 @@ static Status
 change_state(CopyState *s, const Slice *word, size_t n, bool is_first)
 {
 	static const char removing[] = "hdel hgetdel lpop rpop lrem ltrim srem zrem zpopmin zpopmax "
-								   "zremrangebyscore zremrangebyrank zremrangebylex lmove rpoplpush smove ";
+								   "zremrangebyscore zremrangebyrank zremrangebylex lmove rpoplpush smove "
+								   "json.del json.forget ";
 	static const char keeping_ttl[] = "incr incrby decr decrby append setrange setbit bitfield pfadd pfcount "
 									  "pfmerge lpush rpush lpushx rpushx linsert lset sadd zadd zincrby "
 									  "geoadd xadd xdel xdelex xtrim xack xackdel xclaim xgroup xsetid ";
@@ -242,7 +243,7 @@ change_state(CopyState *s, const Slice *word, size_t n, bool is_first)
 		return ST_OK;
 	if (is_among(word[0], "pexpireat persist "))
 		*s = (CopyState){ .fields = s->fields, .past_deadline = n > 2 && is_past(word[2]) };
-	else if (removes || is_among(word[0], keeping_ttl) || (sets && n == 4))
+	else if (removes || is_among(word[0], keeping_ttl) || is_among(word[0], JSON_WRITES) || (sets && n == 4))
 		s->fields = (FieldSample){ 0 };
 	else if (word_is(word[0], "restore")) {
 		*s = (CopyState){ .past_deadline = is_past(word[2]) };

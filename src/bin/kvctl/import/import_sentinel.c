@@ -75,19 +75,6 @@ open_sentinel(Source *s, const SourceAddress *redis)
 	return says_sentinel(&v) ? ST_OK : status_fail(ST_FOREIGN, "%s is no sentinel", s->address->shown);
 }
 
-/* Returns a field of a server in an answer of SENTINEL, which is an array of names and values. */
-static Slice
-field_of(Slice server, const char *wanted)
-{
-	RedisValue name, value;
-
-	if (redis_take(&server, &name) == ST_OK)
-		while (redis_take(&server, &name) == ST_OK && redis_take(&server, &value) == ST_OK)
-			if (slice_eq(name.text, slice_str(wanted)))
-				return value.text;
-	return slice_str("");
-}
-
 static Status
 take_place(const Source *s, Slice host, Slice port, SourcePlace *out)
 {
@@ -114,7 +101,7 @@ choose_master(Source *s, Sentinels *all)
 	while (redis_take_whole(&masters, &master) == ST_OK) {
 		size_t at = strlen(names);
 
-		name = field_of(master, "name");
+		name = source_field(master, "name");
 		if (slice_eq(name, slice_str(all->master)))
 			return ST_OK;
 		(void) snprintf(names + at, sizeof names - at, "%s%.*s", at > 0 ? ", " : "", (int) name.len,
@@ -150,7 +137,7 @@ learn_others(Source *s, Sentinels *all)
 	if (st != ST_OK)
 		return st == ST_BAD_REQUEST ? ST_OK : st;
 	for (; all->n < SENTINELS_MAX && redis_take_whole(&others, &other) == ST_OK; all->n++)
-		KV_TRY(take_place(s, field_of(other, "ip"), field_of(other, "port"), &all->place[all->n]));
+		KV_TRY(take_place(s, source_field(other, "ip"), source_field(other, "port"), &all->place[all->n]));
 	return ST_OK;
 }
 

@@ -340,6 +340,18 @@ source_expect(Source *s, RedisValue *v, Slice *elements)
 }
 
 Slice
+source_field(Slice pairs, const char *wanted)
+{
+	RedisValue name, value;
+
+	if (redis_take(&pairs, &name) == ST_OK)
+		while (redis_take(&pairs, &name) == ST_OK && redis_take(&pairs, &value) == ST_OK)
+			if (slice_eq(name.text, slice_str(wanted)))
+				return value.text;
+	return slice_str("");
+}
+
+Slice
 info_text(Slice info, const char *name)
 {
 	Slice wanted = slice_str(name);

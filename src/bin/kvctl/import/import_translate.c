@@ -379,6 +379,18 @@ check_shape(Replay *r, Slice *word, size_t n)
 	return replay_write(r, word, n);
 }
 
+/* Queues "JSON.SET key path value [option ...]". Returns BAD_VERSION for an option that kvd lacks. */
+static Status
+check_json_options(Replay *r, Slice *word, size_t n)
+{
+	for (size_t i = 4; i < n; i++)
+		if (word_is(word[i], "fpha") || word_is(word[i], "format"))
+			return status_fail(ST_BAD_VERSION, "Redis has written it with the option %s, which kvd lacks",
+							   word_is(word[i], "fpha") ? "FPHA" : "FORMAT");
+	KV_TRY(translate_check_known(r, word[0]));
+	return replay_write(r, word, n);
+}
+
 /* ---- any command */
 
 static const struct {
@@ -401,6 +413,8 @@ static const struct {
 	{ "zunionstore", 4, translate_aggregate },
 	{ "zinterstore", 4, translate_aggregate },
 	{ "geosearchstore", 3, check_shape },
+	{ "json.set", 4, check_json_options },
+	{ "json.merge", 4, check_json_options },
 	{ "xadd", 5, translate_xadd },
 	{ "xtrim", 4, translate_xadd },
 	{ "xdelex", 5, translate_xdelex },

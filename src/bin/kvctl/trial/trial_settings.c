@@ -164,20 +164,25 @@ check_copies(Trial *t, Slice info)
 }
 
 /*
- * Reports loaded modules only as advice, because Redis 8 loads some by default. Other steps find their commands and
- * keys.
+ * Reports other modules than JSON only as advice, because Redis 8 loads some by default. Other steps find their
+ * commands and keys.
  */
 static Status
 check_modules(Trial *t)
 {
+	Slice modules = { 0 }, module;
+	size_t others = 0;
 	RedisValue v;
 
-	KV_TRY(trial_ask(t, "MODULE LIST", "settings", "the modules", &v, NULL));
-	if (v.count > 0)
+	KV_TRY(trial_ask(t, "MODULE LIST", "settings", "the modules", &v, &modules));
+	while (v.kind == REDIS_ARRAY && redis_take_whole(&modules, &module) == ST_OK)
+		others += !word_is(source_field(module, "name"), "rejson") &&
+				  !word_is(source_field(module, "name"), "json");
+	if (others > 0)
 		trial_add(t, SEVERITY_ADVICE, "settings", NULL,
 				  t->for_launcher ? "If loadmodule names one: " ADVICE_MODULES
-								  : "kvd has no modules. That matters only if a program uses one.",
-				  "Redis has loaded %zu module%s", v.count, v.count == 1 ? "" : "s");
+								  : "kvd has only JSON. That matters if a program uses another module.",
+				  "Redis has loaded %zu module%s that kvd lacks", others, others == 1 ? "" : "s");
 	return ST_OK;
 }
 
