@@ -10,6 +10,8 @@
  */
 #include "common/scram.h"
 
+#include <stdio.h>
+
 #include "common/escape.h"
 #include "common/integer.h"
 
@@ -71,6 +73,17 @@ hash_once(const uint8_t in[SHA256_SIZE], uint8_t out[SHA256_SIZE])
 	sha256_begin(&h);
 	sha256_add(&h, in, SHA256_SIZE);
 	sha256_end(&h, out);
+}
+
+void
+scram_verifier_text(uint32_t rounds, const uint8_t salt[SCRAM_SALT], const ScramKeys *keys,
+					char out[SCRAM_VERIFIER_TEXT])
+{
+	const uint8_t *bytes = (const uint8_t *) keys;
+	size_t n = (size_t) snprintf(out, SCRAM_VERIFIER_TEXT, "%u,", (unsigned) rounds);
+
+	for (size_t i = 0; i < SCRAM_SALT + sizeof *keys; i++, n += 2)
+		(void) snprintf(out + n, SCRAM_VERIFIER_TEXT - n, "%02x", i < SCRAM_SALT ? salt[i] : bytes[i - SCRAM_SALT]);
 }
 
 void

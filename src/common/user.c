@@ -108,7 +108,7 @@ user_decode(Slice value, User *out)
 	const uint8_t *p = reader_take(&r, USER_HEAD);
 
 	*out = (User){ 0 };
-	if (p == NULL || p[0] != 1 || get_u16(p + AT_GRANTS) > USER_GRANTS_MAX ||
+	if (p == NULL || p[0] < 1 || p[0] > 2 || get_u16(p + AT_GRANTS) > USER_GRANTS_MAX ||
 		get_u16(p + AT_NETWORKS) > USER_NETWORKS_MAX)
 		return damaged();
 	out->flags = p[AT_FLAGS];
@@ -133,10 +133,20 @@ user_decode(Slice value, User *out)
 	return reader_ok(&r) && reader_left(&r) == 0 ? ST_OK : damaged();
 }
 
+bool
+user_has_second_format(const User *u)
+{
+	for (int i = 0; i < u->grants; i++)
+		if (u->grant[i].kind >= GRANT_CHANNEL)
+			return true;
+	return (u->flags & (USER_HASHED_PASSWORD | USER_SHORT_PASSWORD)) != 0;
+}
+
 Status
 user_encode(const User *u, Buf *out)
 {
-	uint8_t head[USER_HEAD] = { 1, u->flags }, network[NETWORK_SIZE], grant[GRANT_HEAD];
+	uint8_t head[USER_HEAD] = { user_has_second_format(u) ? 2 : 1, u->flags };
+	uint8_t network[NETWORK_SIZE], grant[GRANT_HEAD];
 
 	put_u16(head + AT_GRANTS, (uint16_t) u->grants);
 	put_u32(head + AT_ROUNDS, u->rounds);
@@ -201,6 +211,19 @@ user_cluster_permissions(const User *u)
 	int i = find_grant(u, GRANT_CLUSTER, slice_of(NULL, 0));
 
 	return i >= 0 ? u->grant[i].permissions : 0;
+}
+
+unsigned
+user_deniable(Slice command)
+{
+	static const char *const names[] = { "keys", "restore", "sort", "sort_ro" };
+
+	if (slice_eq(command, slice_str("restore-asking")))
+		command = slice_str("restore");
+	for (size_t i = 0; i < sizeof names / sizeof *names; i++)
+		if (slice_eq(command, slice_str(names[i])))
+			return 1U << i;
+	return 0;
 }
 
 const char *

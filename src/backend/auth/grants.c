@@ -159,6 +159,18 @@ grants_prefix(const Grants *g, const GrantRange *r)
 	return slice_of(g->texts.data + all[r->prefix].at, all[r->prefix].len);
 }
 
+Status
+grants_each(const Grants *g, Status (*visit)(void *arg, Slice prefix, unsigned granted), void *arg)
+{
+	const GrantRange *r;
+	size_t n = grants_ranges(g, &r);
+
+	for (size_t i = 0; i < n; i++)
+		if (r[i].prefix >= 0 && slice_eq(grants_start(g, &r[i]), grants_prefix(g, &r[i])))
+			KV_TRY(visit(arg, grants_start(g, &r[i]), r[i].permissions));
+	return ST_OK;
+}
+
 const GrantRange *
 grants_find(const Grants *g, Slice key)
 {

@@ -209,6 +209,9 @@ login_begin(Slice text, Slice binding, Buf *out)
 		return status_fail(ST_OUT_OF_MEMORY, "out of memory for a login");
 	KV_TRY(scram_server_begin(&scram->server, text, binding));
 	KV_TRY(users_login(scram->server.user, &scram->user));
+	/* A proof could show only that the client knows Redis' hash of the password, which is in Redis' files. */
+	if (scram->user.is_hashed)
+		scram->user.n = 0;
 	KV_TRY(proc_random(random, sizeof random));
 	st = base64_encode(&nonce, slice_of(random, sizeof random));
 	if (st == ST_OK)
@@ -317,8 +320,9 @@ find_key(Slice password, const UserLogin *u, int *found, uint8_t client_key[SHA2
 static Status
 check_password(const char *name, Slice password, uint8_t *signature)
 {
-	uint8_t client_key[SHA256_SIZE];
+	uint8_t client_key[SHA256_SIZE], hash[SHA256_SIZE];
 	Credential credential;
+	Sha256 h;
 	UserLogin u;
 	int key;
 	Status st;
@@ -326,9 +330,14 @@ check_password(const char *name, Slice password, uint8_t *signature)
 	if (name[0] == '\0')
 		return fail_login("");
 	KV_TRY(users_login(name, &u));
-	st = find_key(password, &u, &key, client_key);
+	sha256_begin(&h);
+	sha256_add(&h, password.data, password.len);
+	sha256_end(&h, hash);
+	st = find_key(u.is_hashed ? slice_of(hash, sizeof hash) : password, &u, &key, client_key);
 	if (key >= 0 && signature != NULL)
-		signature_make(name, &u.keys[key], client_key, signature);
+		signature_make(name, &u, key, client_key, signature);
+	secret_wipe(&h, sizeof h);
+	secret_wipe(hash, sizeof hash);
 	credential = credential_of(name, &u.keys[key >= 0 ? key : 0]);
 	secret_wipe(client_key, sizeof client_key);
 	secret_wipe(&u, sizeof u);
@@ -467,7 +476,7 @@ check_signature(const char *name, const uint8_t signature[SHA256_SIZE])
 
 	KV_TRY(users_login(name, &u));
 	for (int i = 0; i < u.n; i++)
-		if (signature_is_valid(name, &u.keys[i], signature))
+		if (signature_is_valid(name, &u, i, signature))
 			credential = credential_of(name, &u.keys[i]);
 	secret_wipe(&u, sizeof u);
 	return credential.kind != LOGIN_NONE ? admit_user(name, credential) : fail_login(name);

@@ -40,11 +40,11 @@ bool login_has_failed(uint64_t credentials);
 bool login_record_failure(uint64_t credentials);
 
 /* ---- login_signature.c */
-/* Makes the signature of `user`, who has just shown the password with these keys. */
-void signature_make(const char *user, const ScramKeys *keys, const uint8_t client_key[SHA256_SIZE],
+/* Makes the signature of `user`, who has just shown the password of u->keys[which]. */
+void signature_make(const char *user, const UserLogin *u, int which, const uint8_t client_key[SHA256_SIZE],
 					uint8_t out[SHA256_SIZE]);
-/* Was the signature made for `user` from the password with these keys? */
-bool signature_is_valid(const char *user, const ScramKeys *keys, const uint8_t signature[SHA256_SIZE]);
+/* Was the signature made for `user` from the password of u->keys[which]? */
+bool signature_is_valid(const char *user, const UserLogin *u, int which, const uint8_t signature[SHA256_SIZE]);
 /* Splits a signed token. Returns false if it is malformed. */
 bool signature_read_token(Slice token, char user[USER_NAME_MAX + 1], uint8_t signature[SHA256_SIZE]);
 

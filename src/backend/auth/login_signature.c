@@ -6,6 +6,10 @@
  * So a signature is built like SCRAM's ClientProof (RFC 5802, section 3): it is the password's ClientKey, masked by an
  * HMAC of the stored keys. A node unmasks it, and compares its hash with StoredKey.
  *
+ * The ClientKey of a password from Redis follows from Redis' hash of it, which must not serve as a login either. So the
+ * signature for such a password is a *seal*: an HMAC with the cluster's secret. Without that secret, a node uses a key
+ * of its own, and the seal is valid only at that node, until it stops.
+ *
  * A node of release 0.7 takes only the bare HMAC. So that is the signature until all shards have
  * LEVEL_PROVING_SIGNATURES, and it is refused from then on.
  *
@@ -17,6 +21,7 @@
 
 #include "common/escape.h"
 #include "login_internal.h"
+#include "port/secret.h"
 #include "storage/level.h"
 
 #define SIGNED_TOKEN_PREFIX "ticket."
@@ -37,24 +42,60 @@ make_mask(const char *user, const ScramKeys *keys, uint8_t out[SHA256_SIZE])
 	hmac_sha256(slice_of(keys, sizeof *keys), text, sizeof text / sizeof *text, out);
 }
 
+static SecretClaim
+claim_of_seal(const uint8_t mask[SHA256_SIZE])
+{
+	return (SecretClaim){ "login of a user from Redis", { slice_of(mask, SHA256_SIZE), slice_str("") } };
+}
+
+static void
+make_seal(const uint8_t mask[SHA256_SIZE], uint8_t out[SHA256_SIZE])
+{
+	SecretClaim claim = claim_of_seal(mask);
+
+	if (secret_known())
+		secret_prove(0, &claim, out);
+	else
+		login_digest(claim.said[0], out);
+}
+
+static bool
+is_seal(const uint8_t mask[SHA256_SIZE], const uint8_t signature[SHA256_SIZE])
+{
+	SecretClaim claim = claim_of_seal(mask);
+	uint8_t own[SHA256_SIZE];
+
+	if (secret_known())
+		return secret_of_proof(&claim, signature) != SECRET_NONE;
+	make_seal(mask, own);
+	return secret_equal(own, signature, sizeof own);
+}
+
 void
-signature_make(const char *user, const ScramKeys *keys, const uint8_t client_key[SHA256_SIZE],
+signature_make(const char *user, const UserLogin *u, int which, const uint8_t client_key[SHA256_SIZE],
 			   uint8_t out[SHA256_SIZE])
 {
-	make_mask(user, keys, out);
-	if (!login_signatures_prove())
+	uint8_t mask[SHA256_SIZE];
+
+	make_mask(user, &u->keys[which], u->is_hashed ? mask : out);
+	if (u->is_hashed)
+		make_seal(mask, out);
+	if (u->is_hashed || !login_signatures_prove())
 		return;
 	for (size_t i = 0; i < SHA256_SIZE; i++)
 		out[i] ^= client_key[i];
 }
 
 bool
-signature_is_valid(const char *user, const ScramKeys *keys, const uint8_t signature[SHA256_SIZE])
+signature_is_valid(const char *user, const UserLogin *u, int which, const uint8_t signature[SHA256_SIZE])
 {
+	const ScramKeys *keys = &u->keys[which];
 	uint8_t key[SHA256_SIZE];
 	bool is_valid;
 
 	make_mask(user, keys, key);
+	if (u->is_hashed)
+		return is_seal(key, signature);
 	is_valid = !login_signatures_prove() && secret_equal(key, signature, SHA256_SIZE);
 	for (size_t i = 0; i < SHA256_SIZE; i++)
 		key[i] ^= signature[i];

@@ -30,6 +30,7 @@
 #include "grants.h"
 #include "ipc/epoch.h"
 #include "login_check.h"
+#include "permissions_internal.h"
 #include "user_source.h"
 
 /* The most bytes of a key prefix that an error message shows. */
@@ -47,6 +48,7 @@ clear_permissions(Permissions *r)
 {
 	free(r->why);
 	grants_clear(&r->grants);
+	grants_clear(&r->channels);
 	*r = (Permissions){ .number = PERMISSIONS_UNKNOWN,
 						.checked_epoch = PERMISSIONS_UNKNOWN,
 						.fresh = PERMISSIONS_UNKNOWN,
@@ -55,6 +57,7 @@ clear_permissions(Permissions *r)
 						.account = r->account,
 						.reloads = permissions_reloads,
 						.grants = r->grants,
+						.channels = r->channels,
 						.refused = ST_DENIED,
 						.own_user = r->own_user,
 						.by_certificate = config.tls == TLS_CERTIFICATE };
@@ -97,11 +100,16 @@ set_glance(Slice prefix)
 static Status
 add_grants(const User *u, bool group)
 {
-	my_client->permissions.cluster |= user_cluster_permissions(u);
-	for (int i = 0; i < u->grants; i++)
-		if (u->grant[i].kind == GRANT_PREFIX)
-			KV_TRY(grants_add(&my_client->permissions.grants, u->grant[i].text, u->grant[i].permissions,
+	Permissions *p = &my_client->permissions;
+
+	p->cluster |= user_cluster_permissions(u);
+	for (const UserGrant *g = u->grant; g < u->grant + u->grants; g++) {
+		if (g->kind == GRANT_PREFIX || g->kind == GRANT_CHANNEL)
+			KV_TRY(grants_add(g->kind == GRANT_PREFIX ? &p->grants : &p->channels, g->text, g->permissions,
 							  !group));
+		else if (g->kind == GRANT_DENIAL)
+			p->denied |= user_deniable(g->text);
+	}
 	return ST_OK;
 }
 
@@ -159,9 +167,11 @@ build_ranges(void)
 	if ((my_client->permissions.cluster & PERM_ADMIN) != 0) {
 		my_client->permissions.cluster = PERM_ALL & ~(unsigned) PERM_READ_WRITE;
 		my_client->permissions.all = PERM_READ_WRITE;
+		my_client->permissions.denied = 0;
+		grants_clear(&my_client->permissions.channels);
 	} else if (grants_ranges(&my_client->permissions.grants, &r) == 1)
 		my_client->permissions.all = r->permissions;
-	return ST_OK;
+	return grants_settle(&my_client->permissions.channels);
 }
 
 static Status
@@ -286,6 +296,7 @@ permissions_free(void)
 {
 	permissions_forget();
 	grants_free(&my_client->permissions.grants);
+	grants_free(&my_client->permissions.channels);
 }
 
 void
@@ -338,9 +349,8 @@ who_is_it(void)
 	return identity()->user;
 }
 
-/* Returns the error for an access that `range` does not allow. `range` is NULL if the client has no grants. */
-static Status
-deny_access(const GrantRange *range, unsigned wanted, const char *what)
+Status
+permissions_deny(const Grants *grants, const GrantRange *range, unsigned wanted, const char *what)
 {
 	bool granted = range != NULL && range->prefix >= 0;
 	const char *word =
@@ -354,15 +364,22 @@ deny_access(const GrantRange *range, unsigned wanted, const char *what)
 	if (!granted)
 		return status_fail(ST_DENIED, "user %s may not %s %s: no grant has its prefix", who_is_it(), word,
 						   what);
-	prefix = grants_prefix(&my_client->permissions.grants, range);
+	prefix = grants_prefix(grants, range);
 	st = escape_text(&shown, slice_of(prefix.data, prefix.len < SHOWN_MAX ? prefix.len : SHOWN_MAX));
 	if (st == ST_OK)
 		st = buf_append(&shown, "", 1);
 	if (st == ST_OK)
-		st = status_fail(ST_DENIED, "user %s may not %s %s: the grant for \"%s\" is %s", who_is_it(), word,
-						 what, (const char *) shown.data, user_letters(range->permissions));
+		st = status_fail(ST_DENIED, "user %s may not %s %s: the grant for \"%s%s\" is %s", who_is_it(), word,
+						 what, grants == &my_client->permissions.channels ? "&" : "",
+						 (const char *) shown.data, user_letters(range->permissions));
 	buf_free(&shown);
 	return st;
+}
+
+static Status
+deny_access(const GrantRange *range, unsigned wanted, const char *what)
+{
+	return permissions_deny(&my_client->permissions.grants, range, wanted, what);
 }
 
 Status
@@ -425,17 +442,16 @@ permissions_check_name(Slice name, unsigned wanted, const char *what)
 
 	if (r != NULL && (r->permissions & wanted) == wanted)
 		return ST_OK;
-	return refusals_about(deny_access(r, wanted, what),
-						  strcmp(what, "this channel") == 0 ? REFUSED_CHANNEL : REFUSED_KEY, name);
+	return refusals_about(deny_access(r, wanted, what), REFUSED_KEY, name);
 }
 
 static Status
 check_message(const Op *op)
 {
-	Slice channel = message_channel(op);
+	Slice channel = message_channel(op), name = slice_after(channel, 1);
 
-	return permissions_name(slice_of(channel.data + 1, channel.len - 1), PERM_WRITE,
-							channel.data[0] > CHANNEL_CAUSES ? "this key" : "this channel");
+	return channel.data[0] > CHANNEL_CAUSES ? permissions_name(name, PERM_WRITE, "this key")
+											: permissions_channel(name, PERM_WRITE);
 }
 
 /* Checks that the client has the permissions `wanted` for all keys from `start` on, and before `end` if bounded. */
@@ -496,16 +512,9 @@ permissions_next_span(Buf *from, Slice to, bool unbounded, Buf *end, bool *last,
 Status
 permissions_each_grant(GrantVisit visit, void *arg)
 {
-	const GrantRange *r;
-	size_t n = grants_ranges(&my_client->permissions.grants, &r);
-
 	if (my_client->permissions.all != 0)
 		return visit(arg, slice_str(""), my_client->permissions.all);
-	for (size_t i = 0; i < n; i++)
-		if (r[i].prefix >= 0 && slice_eq(grants_start(&my_client->permissions.grants, &r[i]),
-										 grants_prefix(&my_client->permissions.grants, &r[i])))
-			KV_TRY(visit(arg, grants_start(&my_client->permissions.grants, &r[i]), r[i].permissions));
-	return ST_OK;
+	return grants_each(&my_client->permissions.grants, visit, arg);
 }
 
 static Status
@@ -526,6 +535,18 @@ permissions_flush(void)
 					   "user %s may not flush or swap databases, or delete ranges of keys: it has the "
 					   "restriction no-flush",
 					   who_is_it());
+}
+
+Status
+permissions_not_denied(const char *command)
+{
+	permissions_refresh();
+	if (my_client->permissions.denied == 0 ||
+		(my_client->permissions.denied & user_deniable(slice_str(command))) == 0)
+		return ST_OK;
+	return refusals_about(status_fail(ST_DENIED, "user %s may not send %s: it has the restriction deny:%s",
+									  who_is_it(), command, command),
+						  REFUSED_COMMAND, slice_str(command));
 }
 
 Status

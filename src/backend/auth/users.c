@@ -273,6 +273,7 @@ users_login(const char *name, UserLogin *out)
 		memcpy(out->salt, u.salt, sizeof out->salt);
 		memcpy(out->keys, u.keys, sizeof out->keys);
 		out->n = u.passwords;
+		out->is_hashed = (u.flags & USER_HASHED_PASSWORD) != 0;
 	}
 	buf_free(&value);
 	if (st != ST_NOT_FOUND)

@@ -26,6 +26,7 @@
 #include "port/clock.h"
 #include "storage/history.h"
 #include "storage/kvstore.h"
+#include "storage/message.h"
 
 #define BARRIER_MS 1000
 /* A watch that follows its keys to this shard waits this long for them, or it would bounce between the two shards. */
@@ -42,6 +43,8 @@ typedef struct ReadableSpan {
 	uint8_t len[2];
 	/* The value of shard_is_hashed() when the span was made. */
 	bool hashed;
+	/* The span comes from a grant for channels, and says nothing about keys. */
+	bool of_channels;
 } ReadableSpan;
 
 struct Watch {
@@ -156,6 +159,8 @@ span_overlaps(const ReadableSpan *s, const FeedRange *r)
 {
 	Slice start = slice_of(s->bound[0] + 1, s->len[0]), end = slice_of(s->bound[1] + 1, s->len[1]);
 
+	if (s->of_channels && r->space != CHANNEL_PLAIN && r->space != CHANNEL_SHARD)
+		return false;
 	if (end.len > 0 && slice_cmp(r->start, end) >= 0)
 		return false;
 	return r->single ? slice_cmp(start, r->start) <= 0 : r->unbounded || slice_cmp(start, r->end) < 0;
@@ -337,6 +342,21 @@ keep_span(Watch *w, Slice start, Slice end, const void *unused)
 	return buf_append(&w->spans.buf, &s, sizeof s);
 }
 
+/* A GrantVisit that adds the channels of a grant to Watch.spans, if the client may subscribe to them. */
+static Status
+keep_channels(void *watch, Slice prefix, unsigned granted)
+{
+	Watch *w = watch;
+	bool unbounded;
+
+	if ((granted & PERM_READ) == 0)
+		return ST_OK;
+	KV_TRY(slice_prefix_end(prefix, &w->to, &unbounded));
+	KV_TRY(keep_span(w, prefix, unbounded ? slice_of(NULL, 0) : slice_buf(&w->to), NULL));
+	ARRAY_END(w->spans)[-1].of_channels = true;
+	return ST_OK;
+}
+
 /* Cuts the watch's interests to the keys that the client may read, so that other writes do not wake it (rule W7). */
 static Status
 narrow_interests(Watch *w)
@@ -350,6 +370,8 @@ narrow_interests(Watch *w)
 		st = keep_span(w, none, none, NULL);
 	else
 		st = each_readable_span(w, none, none, true, keep_span, NULL);
+	if (st == ST_OK && w->permissions == WATCH_UNCHECKED)
+		st = permissions_each_channel_grant(keep_channels, w);
 	if (st != ST_OK) {
 		buf_free(&w->spans.buf);
 		w->spans.buf = old;

@@ -9,6 +9,7 @@
 
 #include "commands/resp_key_specs.h"
 #include "common/kv_assert.h"
+#include "pubsub/resp_subscribe.h"
 #include "syntax/resp_match.h"
 #include "syntax/resp_options.h"
 #include "scripts/resp_builtin.h"
@@ -77,20 +78,15 @@ check_prefix(Slice prefix, unsigned wanted)
 	return st;
 }
 
-/*
- * Checks the permission to read all names that a pattern can match. If `pattern` is NULL, that of KEYS or SCAN is used.
- */
+/* Checks the permission to read all keys that the pattern of KEYS or SCAN can match. */
 static Status
-check_pattern(const RespRequest *r, const Slice *pattern)
+check_pattern(const RespRequest *r)
 {
 	Buf prefix = { 0 };
-	bool whole = false;
-	Status st =
-		pattern != NULL ? resp_match_prefix(*pattern, &prefix, &whole) : resp_pattern_prefix(r, &prefix);
+	Status st = resp_pattern_prefix(r, &prefix);
 
 	if (st == ST_OK)
-		st = whole ? permissions_name(slice_buf(&prefix), PERM_READ, "this channel")
-				   : check_prefix(slice_buf(&prefix), PERM_READ);
+		st = check_prefix(slice_buf(&prefix), PERM_READ);
 	buf_free(&prefix);
 	return st;
 }
@@ -99,14 +95,16 @@ static Status
 check_channels(const RespRequest *r)
 {
 	const RespCommand *c = r->command;
+	SubscriptionKind kind = resp_command_is(c, "psubscribe")   ? TO_PATTERN
+							: resp_command_is(c, "ssubscribe") ? TO_SHARD_CHANNEL
+															   : TO_CHANNEL;
 
 	if (resp_command_is_among(c, "publish spublish"))
-		return permissions_name(r->arg[1], PERM_WRITE, "this channel");
-	if (!resp_command_is_among(c, "subscribe ssubscribe psubscribe pubsub|numsub pubsub|shardnumsub"))
-		return ST_OK;
-	for (int i = strchr(c->name, '|') != NULL ? 2 : 1; i < r->n; i++)
-		KV_TRY(resp_command_is(c, "psubscribe") ? check_pattern(r, &r->arg[i])
-												: permissions_name(r->arg[i], PERM_READ, "this channel"));
+		return permissions_channel(r->arg[1], PERM_WRITE);
+	for (int i = 2; i < r->n && resp_command_is_among(c, "pubsub|numsub pubsub|shardnumsub"); i++)
+		KV_TRY(permissions_channel(r->arg[i], PERM_READ));
+	for (int i = 1; i < r->n && resp_command_is_among(c, "subscribe ssubscribe psubscribe"); i++)
+		KV_TRY(resp_may_subscribe(kind, r->arg[i], false));
 	return ST_OK;
 }
 
@@ -125,6 +123,7 @@ Status
 resp_check_command(const RespCommand *c)
 {
 	KV_TRY(permissions_command(c->access, c->name));
+	KV_TRY(permissions_not_denied(c->name));
 	return resp_command_is_among(c, "flushall flushdb swapdb") ? permissions_flush() : ST_OK;
 }
 
@@ -135,10 +134,12 @@ resp_check_permissions(const RespRequest *r, bool in_txn)
 
 	KV_DEBUG_ASSERT(resp_has_arity(r->command, r->n));
 	KV_TRY(needs_lua(r) ? permissions_command(ACCESS_SCRIPT, c->name) : resp_check_command(c));
+	if (resp_command_is(c, "config|get"))
+		return resp_check_config_get(r);
 	if ((c->flags & RESP_PUBSUB) != 0)
 		return check_channels(r);
 	if ((c->flags & RESP_PATTERN) != 0)
-		return check_pattern(r, NULL);
+		return check_pattern(r);
 	if ((c->flags & RESP_ALL_KEYS) != 0 || resp_command_is_among(c, "randomkey swapdb"))
 		return check_prefix(slice_str(""), (c->flags & RESP_READ) != 0 ? PERM_READ : PERM_READ_WRITE);
 	return resp_check_keys_with(r, in_txn, check_key);

@@ -19,6 +19,8 @@ KV_CHECK Status resp_check_command(const RespCommand *c);
  * permission in the detail, if the client may not send it. REQUIRES that the arity has been checked.
  */
 KV_CHECK Status resp_check_permissions(const RespRequest *r, bool in_txn);
+/* resp_cmd_config.c: CONFIG GET needs the permission to monitor, unless it asks only for harmless parameters. */
+KV_CHECK Status resp_check_config_get(const RespRequest *r);
 /* Calls `check` for each key of the request, with the permissions that the key needs. Returns the first failure. */
 typedef Status (*RespKeyCheck)(Slice key, unsigned wanted);
 KV_CHECK Status resp_check_keys_with(const RespRequest *r, bool in_txn, RespKeyCheck check);

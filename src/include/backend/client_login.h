@@ -145,6 +145,10 @@ typedef struct Permissions {
 
 	/* Only permissions.c uses the following fields. */
 	Grants grants;
+	/* The grants for channels. They are empty for an administrator. */
+	Grants channels;
+	/* The bits of user_deniable() for the commands that the user may not send. */
+	unsigned denied;
 	/* If this is not OK, the client may do nothing, and gets this status. */
 	Status refused;
 	/* The text for `refused`. It is NULL if the permissions have not been read yet. */

@@ -159,10 +159,7 @@ permissions_key(Slice internal, unsigned wanted)
 {
 	return permissions_on_all(wanted) ? ST_OK : permissions_check_key(internal, wanted);
 }
-/*
- * Like permissions_check_key(), for a key as clients name it, or for a channel. `what` is for the message, as "this
- * channel".
- */
+/* Like permissions_check_key(), for a key as clients name it. `what` is for the message, as "this key". */
 KV_CHECK Status permissions_check_name(Slice name, unsigned wanted, const char *what);
 static inline Status
 permissions_name(Slice name, unsigned wanted, const char *what)
@@ -187,6 +184,31 @@ KV_CHECK Status permissions_next_span(Buf *from, Slice to, bool unbounded, Buf *
  */
 typedef Status (*GrantVisit)(void *arg, Slice prefix, unsigned granted);
 KV_CHECK Status permissions_each_grant(GrantVisit visit, void *arg);
+
+/*
+ * ---- Redis' channels. The longest grant for channels decides. A channel that has none counts as the key of its name.
+ */
+/* Returns true if my_client has grants for channels, so that its permissions for keys are not all that counts. */
+static inline bool
+permissions_have_channels(void)
+{
+	return PERMISSIONS_ARE_CHECKED && my_client->permissions.channels.ranges.buf.len > 0;
+}
+KV_CHECK Status permissions_channel(Slice name, unsigned wanted);
+/* Checks the permission to subscribe to all channels in the range. */
+KV_CHECK Status permissions_channel_range(const struct KeyRange *range);
+/*
+ * The same two checks for channels whose messages tell of keys, and are checked by those keys. Only grants for channels
+ * restrict these.
+ */
+KV_CHECK Status permissions_notification(Slice channel);
+KV_CHECK Status permissions_notification_range(const struct KeyRange *range);
+/* Returns true if my_client may subscribe or publish to this channel. It records no refusal. */
+bool permissions_grant_any_channel(Slice name);
+/* Returns true if a grant for channels lets my_client publish. */
+bool permissions_grant_publishing(void);
+/* Visits the grants for channels, as permissions_each_grant() does those for keys. */
+KV_CHECK Status permissions_each_channel_grant(GrantVisit visit, void *arg);
 
 /* ---- commands: access_table.c */
 /* The permission that a command needs. */
@@ -224,5 +246,7 @@ KV_CHECK Status permissions_command(Access access, const char *name);
  * permissions_refresh().
  */
 KV_CHECK Status permissions_flush(void);
+/* Returns DENIED if my_client's user has a GRANT_DENIAL for this Redis command. */
+KV_CHECK Status permissions_not_denied(const char *command);
 
 #endif

@@ -59,6 +59,10 @@ typedef struct ScramKeys {
 	uint8_t server[SHA256_SIZE];
 } ScramKeys;
 void scram_keys(const uint8_t salted[SHA256_SIZE], ScramKeys *out);
+/* Writes a password's verifier as the command USER takes it: the rounds, a comma, and the salt and keys in hex. */
+#define SCRAM_VERIFIER_TEXT (16 + 2 * (SCRAM_SALT + sizeof(ScramKeys)))
+void scram_verifier_text(uint32_t rounds, const uint8_t salt[SCRAM_SALT], const ScramKeys *keys,
+						 char out[SCRAM_VERIFIER_TEXT]);
 /* Computes the RFC's ClientKey. It proves knowledge of the password, so a server never stores it. */
 void scram_client_key(const uint8_t salted[SHA256_SIZE], uint8_t out[SHA256_SIZE]);
 /* Is this the ClientKey of the password from which `keys` were made? */

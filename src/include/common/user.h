@@ -7,7 +7,7 @@
  * Keys of the system keyspace, values little-endian (doc/dev/formats.md):
  *
  *   "\0u" NAME     offset bytes
- *                       0 1     format 1
+ *                       0 1     format 1, or 2 if user_has_second_format()
  *                       1 1     flags
  *                       2 2     grants g
  *                       4 4     rounds of PBKDF2
@@ -78,11 +78,18 @@ typedef enum GrantKind {
 	/* The grant has permissions for the keys that begin with its text. */
 	GRANT_PREFIX,
 	/* The grant gives the permissions of the user that its text names, except those from that user's own groups. */
-	GRANT_GROUP
+	GRANT_GROUP,
+	/*
+	 * The grant has permissions for the Redis channels that begin with its text. A channel that no such grant covers
+	 * has the permissions of the key with its name.
+	 */
+	GRANT_CHANNEL,
+	/* The user may not send the Redis command that the text names, which is one of user_deniable(). */
+	GRANT_DENIAL
 } GrantKind;
 typedef struct UserGrant {
 	uint8_t kind, permissions;
-	/* The key prefix of a GRANT_PREFIX, or the user name of a GRANT_GROUP. */
+	/* A prefix, or the name of a user or of a command. GrantKind says which. */
 	Slice text;
 } UserGrant;
 
@@ -102,6 +109,16 @@ typedef struct UserNetwork {
 #define USER_NO_FLUSH 8
 /* The user may store data only where a size limit applies. */
 #define USER_CONFINED 16
+/*
+ * The passwords came from Redis, which keeps only their SHA-256, so the ScramKeys were made from those 32 bytes. A hash
+ * must not serve as a login, so only a client that sends the password itself can log in.
+ */
+#define USER_HASHED_PASSWORD 32
+/* A password is shorter than USER_PASSWORD_MIN. Only kvctl doctor reads this. */
+#define USER_SHORT_PASSWORD 64
+
+/* The shortest password that kvctl accepts, unless it comes from Redis. */
+#define USER_PASSWORD_MIN 8
 
 #define USER_GRANTS_MAX 128
 /* The longest key prefix of a grant, in bytes. */
@@ -133,6 +150,8 @@ Slice user_key(Slice name, uint8_t *out);
  * release.
  */
 KV_CHECK Status user_decode(Slice value, User *out);
+/* Returns true if the user has a property that release 0.7 does not know. Storing it needs LEVEL_REDIS_USERS. */
+bool user_has_second_format(const User *u);
 /* Appends the user to `out` in its stored format. */
 KV_CHECK Status user_encode(const User *u, Buf *out);
 
@@ -145,6 +164,11 @@ KV_CHECK Status user_grant(User *u, UserGrant g);
 bool user_revoke(User *u, GrantKind kind, Slice text);
 /* Returns the bits of the user's own permissions that are not about keys. */
 unsigned user_cluster_permissions(const User *u);
+
+/* The Redis commands that can be denied one by one: those on a user's own keys that Redis counts as dangerous. */
+#define USER_DENIABLE "keys, restore, sort and sort_ro"
+/* Returns a bit that stands for this command, whose name is in lower case, or 0 if it cannot be denied. */
+unsigned user_deniable(Slice command);
 
 /* Parses a network such as "10.0.0.0/8" or "::1". Returns BAD_REQUEST if the text is none. */
 KV_CHECK Status user_network_parse(Slice text, UserNetwork *out);

@@ -14,9 +14,6 @@
 #include "storage/level.h"
 #include "storage/limit_reads.h"
 
-#define LEVEL_WAITS 500
-#define LEVEL_WAIT_US 10000
-
 LimitShared *limit_shared;
 
 static PROCESS_LOCAL SizeLimits copy;
@@ -37,20 +34,12 @@ size_limits_shmem_init(void *mem)
 	copy_number = 0;
 }
 
-static bool
-level_may_rise(void)
-{
-	return kvstore_level() == 0 ||
-		   (kvstore_level() < LEVEL_CACHE_OF_ALL && config.feature_level != FEATURE_LEVEL_HOLD);
-}
-
 Status
 size_limits_check_level(const SizeLimits *t)
 {
 	if (size_limits_spanning(t) == NULL)
 		return ST_OK;
-	for (int i = 0; i < LEVEL_WAITS && level_may_rise() && procslot_may_sleep(); i++)
-		procslot_sleep(procslot_prepare_sleep(), LEVEL_WAIT_US);
+	kvstore_await_level(LEVEL_CACHE_OF_ALL);
 	if (kvstore_level() >= LEVEL_CACHE_OF_ALL)
 		return ST_OK;
 	return status_fail(ST_BAD_REQUEST,

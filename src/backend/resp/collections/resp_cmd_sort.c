@@ -425,6 +425,10 @@ cmd_sort(RespClient *k, const RespRequest *r)
 	Sort s = { .k = k, .r = r, .count = -1 };
 	Status st = take_options(&s, (r->command->flags & RESP_ATOMIC) != 0);
 
+	if (st == ST_OK)
+		st = resp_begin_read(k);
+	if (st == ST_OK)
+		st = permissions_not_denied(r->command->name);
 	if (st != ST_OK)
 		return resp_refuse(k, st);
 	st = run_sort(&s);

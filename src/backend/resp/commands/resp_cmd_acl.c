@@ -52,6 +52,24 @@ add_pattern(Buf *out, const char *sigil, Slice prefix)
 	return buf_append(out, "*", 1);
 }
 
+/* A GrantVisit that adds the pattern for a grant for channels to Rules. */
+static Status
+add_channel_grant(void *rules, Slice prefix, unsigned granted)
+{
+	Rules *r = rules;
+
+	if (prefix.len == 0 && granted == 0)
+		return ST_OK;
+	return add_pattern(&r->channels, granted != 0 ? "&" : "%&", prefix);
+}
+
+/* A GrantVisit that ends with NOT_FOUND if the grant covers the name to which `name` points. */
+static Status
+look_for_cover(void *name, Slice prefix, unsigned)
+{
+	return slice_has_prefix(*(const Slice *) name, prefix) ? ST_NOT_FOUND : ST_OK;
+}
+
 /*
  * A GrantVisit that adds the patterns for one grant to Rules. Redis has no notation for a grant that allows nothing.
  */
@@ -62,6 +80,8 @@ add_grant(void *rules, Slice prefix, unsigned granted)
 	Rules *r = rules;
 
 	KV_TRY(add_pattern(&r->keys, sigils[granted & PERM_READ_WRITE], prefix));
+	if (permissions_each_channel_grant(look_for_cover, &prefix) == ST_NOT_FOUND)
+		return ST_OK;
 	return add_pattern(&r->channels, (granted & PERM_READ_WRITE) != 0 ? "&" : "%&", prefix);
 }
 
@@ -79,6 +99,7 @@ read_rules(Rules *r)
 	if (st != ST_OK)
 		return st == ST_DENIED ? buf_printf(&r->commands, " -@all") : st;
 	KV_TRY(permissions_each_grant(add_grant, r));
+	KV_TRY(permissions_each_channel_grant(add_channel_grant, r));
 	KV_TRY(buf_printf(&r->commands, " +@all"));
 	for (const RespCommand *c = resp_next(NULL); c != NULL; c = resp_next(c))
 		if ((c->flags & RESP_PARENT) == 0 && resp_check_command(c) != ST_OK)

@@ -23,6 +23,7 @@
 #include "resp_answer.h"
 #include "resp_cmd_setting.h"
 #include "resp_commands.h"
+#include "resp_permissions.h"
 #include "launcher/resp_encodings.h"
 #include "pubsub/resp_keyspace.h"
 #include "launcher/resp_launcher.h"
@@ -49,6 +50,8 @@ typedef struct Parameter {
 	const char *instead;
 	/* True if any value is accepted and ignored with the setting redis_only. */
 	bool is_not_needed;
+	/* Every user may read the parameter, because libraries ask for it at their start, and it reveals nothing. */
+	bool is_public;
 } Parameter;
 
 static const char *
@@ -115,15 +118,15 @@ tell_read_only(const RespClient *k)
 static const Parameter parameters[] = {
 	{ .name = "aclfile", .text = "" },
 	{ .name = "activedefrag", .text = "no" },
-	{ .name = "appendfsync", .text = "always", .is_not_needed = true },
-	{ .name = "appendonly", .text = "yes", .is_not_needed = true },
+	{ .name = "appendfsync", .text = "always", .is_not_needed = true, .is_public = true },
+	{ .name = "appendonly", .text = "yes", .is_not_needed = true, .is_public = true },
 	{ .name = "availability-zone",
 	  .text = config.availability_zone,
 	  .instead = "; use kvctl config set availability_zone" },
 	{ .name = "bind", .tell = tell_bind },
-	{ .name = "cluster-enabled", .tell = tell_cluster },
-	{ .name = "cluster-require-full-coverage", .text = "no" },
-	{ .name = "databases", .text = "16" },
+	{ .name = "cluster-enabled", .tell = tell_cluster, .is_public = true },
+	{ .name = "cluster-require-full-coverage", .text = "no", .is_public = true },
+	{ .name = "databases", .text = "16", .is_public = true },
 	{ .name = "dir", .tell = tell_dir },
 	{ .name = "enable-debug-command", .text = "no" },
 	{ .name = "enable-module-command", .text = "no" },
@@ -133,28 +136,30 @@ static const Parameter parameters[] = {
 	  .setting = "latency_event_time" },
 	{ .name = "logfile", .text = config.log_file },
 	{ .name = "maxclients", .number = &config.max_connections, .unit = 1 },
-	{ .name = "maxmemory", .tell = tell_maxmemory, .instead = MAKE_A_CACHE },
+	{ .name = "maxmemory", .tell = tell_maxmemory, .instead = MAKE_A_CACHE, .is_public = true },
 	{ .name = "maxmemory-clients", .text = "0" },
-	{ .name = "maxmemory-policy", .tell_client = resp_eviction_policy, .instead = MAKE_A_CACHE },
+	{ .name = "maxmemory-policy", .tell_client = resp_eviction_policy, .instead = MAKE_A_CACHE, .is_public = true },
 	{ .name = "notify-keyspace-events",
 	  .number = &config.notify_keyspace_events,
-	  .setting = "notify_keyspace_events" },
+	  .setting = "notify_keyspace_events",
+	  .is_public = true },
 	{ .name = "port", .tell = tell_port },
 	{ .name = "proto-max-bulk-len",
 	  .number = &config.max_value_size,
 	  .unit = 1,
-	  .setting = "max_value_size" },
-	{ .name = "replica-read-only", .tell_client = tell_read_only },
+	  .setting = "max_value_size",
+	  .is_public = true },
+	{ .name = "replica-read-only", .tell_client = tell_read_only, .is_public = true },
 	{ .name = "requirepass", .text = "", .instead = "; use kvctl user and kvctl auth" },
-	{ .name = "save", .text = "", .is_not_needed = true },
-	{ .name = "slave-read-only", .tell_client = tell_read_only },
+	{ .name = "save", .text = "", .is_not_needed = true, .is_public = true },
+	{ .name = "slave-read-only", .tell_client = tell_read_only, .is_public = true },
 	{ .name = "slowlog-log-slower-than",
 	  .number = &config.slow_request_us,
 	  .unit = 1,
 	  .setting = "slow_request_us" },
 	{ .name = "slowlog-max-len", .number = &config.slow_log_length, .unit = 1, .setting = "slow_log_length" },
 	{ .name = "tcp-keepalive", .number = &config.tcp_keepalive, .unit = 1000, .setting = "tcp_keepalive" },
-	{ .name = "timeout", .number = &config.idle_timeout, .unit = 1000, .setting = "idle_timeout" },
+	{ .name = "timeout", .number = &config.idle_timeout, .unit = 1000, .setting = "idle_timeout", .is_public = true },
 	{ .name = "unixsocket", .tell = tell_socket },
 };
 #define PARAMETERS (sizeof parameters / sizeof *parameters)
@@ -242,15 +247,51 @@ put_pair(RespClient *k, Slice name, const char *value, size_t *n)
 	return resp_text(k, value);
 }
 
+static bool
+is_public(Slice name)
+{
+	size_t at = place_of(name);
+
+	return at < PARAMETERS && parameters[at].is_public;
+}
+
+/* Returns true if the request matches a parameter that is not public. `directives` are those of kvd-redis-server. */
+static bool
+asks_for_private(const RespRequest *r, const LauncherPairs *directives)
+{
+	const char *own, *value;
+	Slice name;
+
+	for (size_t i = 0; name_at(i) != NULL; i++)
+		if (asked_for(name_at(i), r, &name) && !is_public(name))
+			return true;
+	for (size_t at = 0; launcher_pairs_next(directives, &at, &own, &value);)
+		if (asked_for(own, r, &name) && !is_public(name))
+			return true;
+	return false;
+}
+
+Status
+resp_check_config_get(const RespRequest *r)
+{
+	LauncherPairs directives;
+
+	launcher_directives(&directives);
+	return asks_for_private(r, &directives) ? permissions_command(ACCESS_MONITOR, r->command->name) : ST_OK;
+}
+
 static Status
 cmd_config_get(RespClient *k, const RespRequest *r)
 {
+	Status st = resp_check_config_get(r);
 	size_t out_start = k->client.out.len, n = 0;
 	const char *own, *value;
 	LauncherPairs directives;
 	char room[VALUE_MAX];
 	Slice name;
 
+	if (st != ST_OK)
+		return resp_refuse(k, st);
 	launcher_directives(&directives);
 	for (size_t i = 0; name_at(i) != NULL; i++) {
 		if (!asked_for(name_at(i), r, &name) || is_launchers(&directives, name))
@@ -461,7 +502,7 @@ cmd_config_resetstat(RespClient *k, const RespRequest *r)
 const RespCommand resp_config_commands[] = {
 	{ "config", cmd_config_get, -2, RESP_ALONE | RESP_ADMIN | RESP_PARENT, ACCESS_MONITOR, RESP_NO_KEYS,
 	  PROTO_CONFIG, "server", "", "Commands about settings." },
-	{ "config|get", cmd_config_get, -3, RESP_ALONE | RESP_ADMIN, ACCESS_MONITOR, RESP_NO_KEYS, PROTO_CONFIG,
+	{ "config|get", cmd_config_get, -3, RESP_ALONE | RESP_ADMIN, ACCESS_OWN, RESP_NO_KEYS, PROTO_CONFIG,
 	  "server", "parameter [parameter ...]", "Returns settings under the names that Redis has." },
 	{ "config|resetstat", cmd_config_resetstat, 2, RESP_GATEWAY_AMENDS | RESP_ALONE | RESP_ADMIN,
 	  ACCESS_ADMIN, RESP_NO_KEYS, PROTO_CONFIG, "server", "",

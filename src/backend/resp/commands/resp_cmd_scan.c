@@ -277,6 +277,8 @@ cmd_keys(RespClient *k, const RespRequest *r)
 	Status st = resp_begin_read(k);
 
 	if (st == ST_OK)
+		st = permissions_not_denied(r->command->name);
+	if (st == ST_OK)
 		st = answer_keys(k, r->arg[1]);
 	if (st == ST_OK)
 		st = resp_part_add_coverage(k, r, out_start);

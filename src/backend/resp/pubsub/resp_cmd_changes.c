@@ -14,12 +14,14 @@
 #include <stdlib.h>
 
 #include "backend/watch.h"
+#include "common/config.h"
 #include "common/integer.h"
 #include "resp_answer.h"
 #include "resp_commands.h"
 #include "resp_deadlines.h"
 #include "resp_expiries.h"
 #include "resp_remote.h"
+#include "resp_subscribe.h"
 #include "storage/access.h"
 #include "storage/history.h"
 #include "storage/shard.h"
@@ -165,6 +167,31 @@ is_left_out(const RespChanges *c, const Event *e)
 	return c->is_ahead ? is_late : c->behind != 0 && !is_late && e->revision < c->cursor;
 }
 
+/* A KeyspaceEmit that ends with NOT_FOUND at the first notification to whose channel the client may subscribe. */
+static Status
+look_for_open_channel(void *, Slice channel, Slice)
+{
+	return permissions_notification(channel) == ST_OK ? ST_NOT_FOUND : ST_OK;
+}
+
+/*
+ * Returns true if grants for channels withhold all notifications of this event. A gateway makes the notifications from
+ * the event, and knows no grants.
+ */
+static bool
+has_only_closed_channels(const RespChanges *c, const Event *e)
+{
+	Buf channel = { 0 };
+	Status st;
+
+	if (!permissions_have_channels() || (c->scope.wants & WANTS_INVALIDATIONS) != 0 || e->space == CHANNEL_PLAIN ||
+		e->space == CHANNEL_SHARD)
+		return false;
+	st = resp_keyspace_notify(e, config.notify_keyspace_events, &channel, look_for_open_channel, NULL);
+	buf_free(&channel);
+	return st != ST_NOT_FOUND;
+}
+
 /* An EventVisit that adds an event to the answer, if the asker wants it and may read its key. */
 static Status
 put_event(void *arg, const Event *e)
@@ -182,7 +209,7 @@ put_event(void *arg, const Event *e)
 		return ST_OK;
 	}
 	if (is_left_out(c, e) || (is_silent && (c->scope.wants & WANTS_INVALIDATIONS) == 0) ||
-		(e->kind != EVENT_RANGE && permissions_name(e->key, PERM_READ, "this") != ST_OK))
+		(e->kind != EVENT_RANGE && (!resp_may_read_event(e) || has_only_closed_channels(c, e))))
 		return ST_OK;
 	if (c->answer.len > CHANGES_BYTES_MAX)
 		return ST_SNAPSHOT_GONE;

@@ -45,7 +45,7 @@ choose_names(const RespRequest *r, const KeyTable *rows, SliceArray *names)
 	for (size_t i = 0; i < rows->n && steps >= 0; i++) {
 		Slice name = ((const CensusRow *) key_table_at(rows, i))->name;
 
-		if (permissions_name(name, PERM_READ, "this channel") == ST_OK &&
+		if (permissions_channel(name, PERM_READ) == ST_OK &&
 			(r->n == 2 || resp_match_within(r->arg[2], name, &steps)))
 			KV_TRY(buf_append(&names->buf, &name, sizeof name));
 	}
@@ -135,7 +135,7 @@ cmd_numsub(RespClient *k, const RespRequest *r)
 	Status st = check_asker(k);
 
 	for (int i = 2; i < r->n && st == ST_OK; i++)
-		st = permissions_name(r->arg[i], PERM_READ, "this channel");
+		st = permissions_channel(r->arg[i], PERM_READ);
 	return st == ST_OK ? resp_continue_with(k, r, answer_numsub) : resp_refuse(k, st);
 }
 
@@ -190,9 +190,9 @@ cmd_census(RespClient *k, const RespRequest *r)
 		CensusRow *row = key_table_at(&c.rows, i);
 
 		/* Any grant for a named channel is enough, because a publisher is told the number, too. */
-		if (c.n > 0 && permissions_grant_any(row->name))
+		if (c.n > 0 && permissions_grant_any_channel(row->name))
 			continue;
-		if (permissions_name(row->name, PERM_READ, "this channel") != ST_OK)
+		if (permissions_channel(row->name, PERM_READ) != ST_OK)
 			key_table_remove(&c.rows, row);
 	}
 	st = st == ST_OK ? put_counts(k, &c, false) : resp_refuse(k, st);

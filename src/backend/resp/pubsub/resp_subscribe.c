@@ -35,9 +35,18 @@ may_read_range(void *arg, const FeedRange *r)
 {
 	(void) arg;
 	if (r->single)
-		return permissions_name(r->start, PERM_READ, "this channel");
-	return permissions_range(&(KeyRange){ .start = r->start, .end = r->end, .unbounded = r->unbounded },
-							 PERM_READ);
+		return permissions_channel(r->start, PERM_READ);
+	return permissions_channel_range(&(KeyRange){ .start = r->start, .end = r->end, .unbounded = r->unbounded });
+}
+
+/* The same for a range of channels whose messages are checked by their keys. */
+static Status
+may_hear_range(void *, const FeedRange *r)
+{
+	if (r->single)
+		return permissions_notification(r->start);
+	return permissions_notification_range(
+		&(KeyRange){ .start = r->start, .end = r->end, .unbounded = r->unbounded });
 }
 
 /* Finds the prefix of all channels that a subscription matches. *whole is set if it matches only that one channel. */
@@ -49,8 +58,8 @@ prefix_of(SubscriptionKind kind, Slice name, Buf *prefix, bool *whole)
 }
 
 /*
- * Returns true for the channels of keyspace notifications and invalidations. Every user may subscribe to these, since
- * each of their messages is checked by its key.
+ * Returns true for the channels of keyspace notifications and invalidations. Only grants for channels restrict these,
+ * since each of their messages is checked by its key.
  */
 static bool
 is_about_keys(SubscriptionKind kind, Slice prefix)
@@ -80,10 +89,19 @@ resp_may_subscribe(SubscriptionKind kind, Slice name, bool as_sentinel)
 	if (as_sentinel && is_sentinel(kind, name))
 		return ST_OK;
 	st = prefix_of(kind, name, &prefix, &whole);
-	if (st == ST_OK && !is_about_keys(kind, slice_buf(&prefix)))
-		st = resp_visit_prefix(CHANNEL_PLAIN, slice_buf(&prefix), whole, may_read_range, NULL);
+	if (st == ST_OK)
+		st = resp_visit_prefix(CHANNEL_PLAIN, slice_buf(&prefix), whole,
+							   is_about_keys(kind, slice_buf(&prefix)) ? may_hear_range : may_read_range, NULL);
 	buf_free(&prefix);
 	return st;
+}
+
+bool
+resp_may_read_event(const Event *e)
+{
+	if (e->space == CHANNEL_PLAIN || e->space == CHANNEL_SHARD)
+		return permissions_channel(e->key, PERM_READ) == ST_OK;
+	return permissions_name(e->key, PERM_READ, "this") == ST_OK;
 }
 
 /* ---- ranges of the watch */
@@ -322,6 +340,8 @@ deliver_notification(void *arg, Slice channel, Slice message)
 {
 	const Delivery *d = arg;
 
+	if (permissions_notification(channel) != ST_OK)
+		return ST_OK;
 	return resp_deliver(d->client, d->revision, channel, message);
 }
 
@@ -331,7 +351,7 @@ resp_subscriptions_event(RespClient *k, const Event *e)
 	struct RespSubscriptions *all = k->subscriptions;
 	Delivery d = { k, e->revision };
 
-	if (permissions_name(e->key, PERM_READ, "this") != ST_OK)
+	if (!resp_may_read_event(e))
 		return ST_OK;
 	if (e->space == CHANNEL_PLAIN)
 		return resp_deliver(k, e->revision, e->key, e->entry.value);

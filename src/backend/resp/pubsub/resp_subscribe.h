@@ -105,6 +105,8 @@ KV_CHECK Status resp_refuse_listener(RespClient *k, const RespRequest *r);
  * OUT_OF_MEMORY. REQUIRES a valid login.
  */
 KV_CHECK Status resp_may_subscribe(SubscriptionKind kind, Slice name, bool as_sentinel);
+/* Returns true if the client may read the channel of a message, or the key of any other event. */
+bool resp_may_read_event(const Event *e);
 /*
  * Adds a subscription at the end of its table, unless it exists. `from` becomes Subscription.from; if it is not 0, this
  * REQUIRES resp_feed_open(). Call resp_subscriptions_settle() afterwards, even after a failure.
