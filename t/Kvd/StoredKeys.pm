@@ -6,7 +6,7 @@ Kvd::StoredKeys - what a reader of a backup knows of a user's password
 
 =head1 DESCRIPTION
 
-C<stored_keys(FOLDER, USER, PASSWORD)> finds the user's StoredKey and ServerKey among the files of a folder. The
+C<stored_keys(FOLDER, USER, PASSWORD, [ROUNDS])> finds the user's StoredKey and ServerKey in a folder. The
 password only serves to recognise them. C<bare_signature(KEYS, USER)> is the signature that release 0.7 makes from those
 keys. C<token_of(USER, SIGNATURE)> puts a signature into a token for etcd's API. C<bytes_below(FOLDER)> joins all files.
 
@@ -37,19 +37,19 @@ sub bytes_below
 
 sub salted_password
 {
-	my ($password, $salt) = @_;
+	my ($password, $salt, $rounds) = @_;
 	my $sum = my $last = hmac_sha256($salt . pack('N', 1), $password);
-	$sum ^= $last = hmac_sha256($last, $password) for 2 .. ROUNDS;
+	$sum ^= $last = hmac_sha256($last, $password) for 2 .. $rounds;
 	return $sum;
 }
 
 # Returns the 64 bytes of both keys, and the salted password. A record has its rounds just before its salt.
 sub stored_keys
 {
-	my ($folder, $user, $password) = @_;
-	my ($bytes, $rounds) = (bytes_below($folder), pack 'V', ROUNDS);
+	my ($folder, $user, $password, $count) = (@_, ROUNDS);
+	my ($bytes, $rounds) = (bytes_below($folder), pack 'V', $count);
 	while ($bytes =~ /\Q$user\E.{0,64}?\Q$rounds\E(?=(.{${\ SALT}}))/gs) {
-		my $salted = salted_password($password, $1);
+		my $salted = salted_password($password, $1, $count);
 		my $keys = sha256(hmac_sha256('Client Key', $salted)) . hmac_sha256('Server Key', $salted);
 		return ($keys, $salted) if index($bytes, $keys) >= 0;
 	}

@@ -200,7 +200,8 @@ my %OPTIONS = (
 	checkpoint => 'compact',
 	cluster => 'dry-run standby',
 	user => 'grant= group= from= admin monitor backup valid: password-file= no-password add drop-old disable enable '
-		. 'tls-only certificate connections= script no-flush confined yes',
+		. 'tls-only certificate connections= script no-flush confined deny= accept-more= dry-run source-ca= '
+		. 'source-cert= source-key= yes',
 	token => 'valid:',
 	shard => 'dry-run weight= independent force database= by= rest prefix= no-wait yes',
 	start => 'wait: c=',
@@ -208,8 +209,8 @@ my %OPTIONS = (
 	restart => 'wait: c= m=',
 	setup => 'name= c= valid: ca= ca-key= shard-of= restore= time= lsn= backup= no-start any-host standby '
 		. 'yes without=');
-my %MAY_REPEAT = map { ($_ => 1) } 'doctor --skip', (map {"user --$_"} qw(grant group from)), 'start -c', 'restart -c',
-	map {"setup $_"} qw(--name -c --without);
+my %MAY_REPEAT = map { ($_ => 1) } 'doctor --skip', (map {"user --$_"} qw(grant group from deny accept-more)),
+	'start -c', 'restart -c', map {"setup $_"} qw(--name -c --without);
 my %IS_DATA = map { ($_ => 1) } 'put --if-value', 'del --if-value', 'delete --if-value', 'lock --value',
 	'export --note', 'load --key', 'load --value';
 my %WORDS = (cas => 'a 1 2', expire => 'a 1h', redis => 'ping', setup => 'renew f', shard => 'move s2',

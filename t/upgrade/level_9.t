@@ -76,8 +76,11 @@ subtest 'a held node' => sub {
 	is(source_of($node, 'script_timeout'), 'kvd.auto.conf', 'config set --all changes each node by itself');
 	is(call($node, qw(CONFIG SET slowlog-max-len 9)), 'OK', 'CONFIG SET works');
 	is(source_of($node, 'slow_log_length'), 'kvd.auto.conf', '... for the node');
+	like(administer($node, qw(user add app), @$_)->{err}, qr/need feature level 9/, "a user cannot have @$_")
+		for ['&news:=r'], [qw(--deny keys)];
 
 	must($node, qw(cluster upgrade));
+	is(administer($node, qw(user add app &news:=r))->{code}, 0, 'after the rise, a user has grants for channels');
 	is(by_signature($link, 'boss', $of_old), 'closes',
 		'after the rise, a link that has shown the signature loses its login');
 	is(by_token($node, token_of('boss', $of_old)), 'refused', "... and so does etcd's token");

@@ -555,6 +555,7 @@ const Command command_table[] = {
 	{ "user", "[ACTION [NAME] [PREFIX=RIGHTS...]] [OPTIONS]", "show or change users and their permissions",
 	  "RIGHTS are r (read), w (write), rw, or nothing: the longest prefix that fits a key decides. So app:=rw with\n"
 	  "app:secret:= allows all keys that begin with app:, but not those that begin with app:secret:.\n"
+	  "'&news:=r' is a grant for the Redis channels that begin with news:. Other channels count as keys.\n"
 	  "  list                    all users\n"
 	  "  show [NAME]             one user; without NAME yourself\n"
 	  "  add NAME [RIGHTS...]    make a user; a random password is printed once\n"
@@ -564,7 +565,8 @@ const Command command_table[] = {
 	  "  passwd                  change your own password, which you type\n"
 	  "  passwd NAME             set a new random password and print it\n"
 	  "  del NAME                delete a user\n"
-	  "  --grant PREFIX=RIGHTS   the same as RIGHTS after the name; may be repeated\n"
+	  "  import SOURCE           copy the users of redis://USER:PASSWORD@HOST:PORT, or of an ACL file (-: input)\n"
+	  "  --grant PREFIX=RIGHTS   the same as RIGHTS after the name, but always for keys; may be repeated\n"
 	  "  --admin, --monitor, --backup    permission to do everything, to see metrics and settings, to copy all data\n"
 	  "  --script                permission to run Lua scripts as a Redis client\n"
 	  "  --group NAME            also give the permissions of this other user; may be repeated\n"
@@ -578,18 +580,24 @@ const Command command_table[] = {
 	  "  --disable, --enable     disable a user, or enable it again\n"
 	  "  --tls-only              only by encrypted connections, until user revoke NAME --tls-only\n"
 	  "  --no-flush              deny flushes, SWAPDB and deletions of ranges, until user revoke NAME --no-flush\n"
+	  "  --deny COMMAND          deny keys, restore, sort or sort_ro, until user revoke NAME --deny COMMAND\n"
 	  "  --confined              store data only within quotas and caches, until user revoke NAME --confined\n"
 	  "  --certificate           a certificate with this name (CN) logs in, too: see the setting tls_ca_file\n"
+	  "  --accept-more NAME      import: take this user although it gets more than in Redis; may be repeated\n"
+	  "  --dry-run               import: only say what would happen; no kvd is needed\n"
+	  "  --source-ca FILE        import: trust this CA for rediss:// instead of the system's\n"
+	  "  --source-cert FILE, --source-key FILE    import: show this certificate to Redis\n"
 	  "  --yes                   take a * in a prefix as the character that it is; \\x2a with -e does that, too\n",
 	  run_user, 0, -1, { LIST("--grant"), LIST_OF("--group", TAB_USERS, NULL), LIST("--from"),
 	    FLAG("--admin"), FLAG("--monitor"),
 	    FLAG("--backup"), LIFETIME("--valid"), PATH("--password-file"), FLAG("--no-password"), FLAG("--add"),
 	    FLAG("--drop-old"), FLAG("--disable"), FLAG("--enable"), FLAG("--tls-only"),
 	    FLAG("--certificate"), VALUE("--connections"), FLAG("--script"), FLAG("--no-flush"), FLAG("--confined"),
-	    YES },
+	    LIST("--deny"), LIST("--accept-more"), FLAG("--dry-run"), PATH("--source-ca"), PATH("--source-cert"),
+	    PATH("--source-key"), YES },
 	  FACTS(TO_CLUSTER, WRITES, TXN_BESIDE, TAB_ACTIONS), NAMES(2),
 	  ACTIONS(SHOWS("list", TAB_NOTHING), SHOWS("show", TAB_USERS), CHANGES("add", TAB_NOTHING),
-	    CHANGES("grant revoke set passwd del", TAB_USERS)) },
+	    CHANGES("grant revoke set passwd del", TAB_USERS), CHANGES("import", TAB_FILES)) },
 	{ "token", "[ACTION [NAME] [ID]] [--valid TIME]", "show or change tokens, with which programs log in",
 	  "A program logs in with a token as that token's user. HTTP clients send it as: Authorization: Bearer TOKEN\n"
 	  "  list               the IDs of all tokens; the server does not know the tokens themselves\n"

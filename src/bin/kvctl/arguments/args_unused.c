@@ -36,6 +36,12 @@ static const Unused of_commands[] = {
 	  "; user passwd sets a password" },
 	{ "user", "add", "--add --drop-old", "; user passwd has it" },
 	{ "user", "--enable", "--disable", "" },
+	{ "user", "add grant revoke set passwd password",
+	  "--accept-more --dry-run --source-ca --source-cert --source-key", "; user import has it" },
+	{ "user", "import",
+	  "--grant --group --from --admin --monitor --backup --valid --password-file --no-password --add --drop-old "
+	  "--disable --enable --tls-only --certificate --connections --script --no-flush --confined --deny",
+	  "; use user set after the import" },
 };
 
 static const Unused of_program[] = {

@@ -336,6 +336,7 @@ run_doctor(Ctl *ctl, const Args *a)
 		return code;
 	check_shards(&d);
 	doctor_compare_nodes(&d);
+	doctor_check_users(&d);
 	if (d.out_of_memory)
 		code = ctl_fail(ctl, status_fail(ST_OUT_OF_MEMORY, "out of memory"));
 	else

@@ -64,6 +64,8 @@ int run_doctor(Ctl *ctl, const Args *a);
 /* Parses node->text into node->settings, and assigns the settings that this release knows to `out`. */
 KV_CHECK Status doctor_read_settings(DoctorNode *node, Config *out);
 void doctor_compare_nodes(Doctor *d);
+/* doctor_users.c: adds findings that name the users with a short password, or with one from Redis' hash. */
+void doctor_check_users(Doctor *d);
 /*
  * doctor_unformed.c: returns true if no node accepts clients, as before the cluster has formed. It then adds findings
  * that say why.

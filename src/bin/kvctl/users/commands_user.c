@@ -12,14 +12,15 @@
 
 #include "common/scram.h"
 #include "common/sha256.h"
+#include "common/user.h"
 #include "kvctl.h"
 #include "password_use.h"
 #include "port/clock.h"
 #include "port/credentials.h"
 #include "port/proc.h"
+#include "user_import.h"
 
 #define CHANGES_MAX 256
-#define PASSWORD_MIN 8
 #define PASSWORD_MAX 128
 /* The length of a password that kvctl generates. That is almost 144 random bits. */
 #define PASSWORD_RANDOM 24
@@ -51,7 +52,11 @@ enum {
 	OPT_CONNECTIONS,
 	OPT_SCRIPT,
 	OPT_NO_FLUSH,
-	OPT_CONFINED
+	OPT_CONFINED,
+	OPT_DENY,
+	OPT_ACCEPT_MORE,
+	OPT_DRY_RUN,
+	OPT_SOURCE_CA
 };
 
 /* The changes that the server is asked to make to a user or a token, each as a text WORD=VALUE. */
@@ -149,14 +154,13 @@ add_options(Changes *c, const Args *a, bool revoke)
 				  { OPT_NO_PASSWORD, "passwords", "0", "0" }, { OPT_CERTIFICATE, "certificate", "yes", "no" },
 				  { OPT_SCRIPT, "script", "yes", "no" },      { OPT_NO_FLUSH, "no_flush", "yes", "no" },
 				  { OPT_CONFINED, "confined", "yes", "no" } };
+	static const char *const listed[][2] = { [OPT_GRANT] = { "grant", "revoke" },
+											 [OPT_GROUP] = { "group", "leave" },
+											 [OPT_FROM] = { "from", "from" },
+											 [OPT_DENY] = { "deny", "allow" } };
 
-	for (int i = 0; i < a->listed; i++) {
-		const char *word = a->list_of[i] == OPT_GRANT   ? "grant"
-						   : a->list_of[i] == OPT_GROUP ? (revoke ? "leave" : "group")
-														: "from";
-
-		KV_TRY(add_text(c, revoke && a->list_of[i] == OPT_GRANT ? "revoke" : word, a->list[i]));
-	}
+	for (int i = 0; i < a->listed; i++)
+		KV_TRY(add_text(c, listed[a->list_of[i]][revoke], a->list[i]));
 	for (size_t i = 0; i < sizeof flags / sizeof *flags; i++)
 		if (a->option[flags[i].option] != NULL)
 			KV_TRY(add_text(c, flags[i].word, revoke ? flags[i].revoked : flags[i].value));
@@ -218,36 +222,36 @@ read_password(const char *path, char out[PASSWORD_MAX + 2])
 	for (size_t i = 0; i < n; i++)
 		if (out[i] < ' ' || out[i] > '~')
 			n = 0;
-	if (n < PASSWORD_MIN || n > PASSWORD_MAX)
+	if (n < USER_PASSWORD_MIN || n > PASSWORD_MAX)
 		return status_fail(
 			ST_USAGE, "a password must have %d to %d letters, digits and other printable ASCII characters",
-			PASSWORD_MIN, PASSWORD_MAX);
+			USER_PASSWORD_MIN, PASSWORD_MAX);
 	return ST_OK;
 }
 
-/*
- * Adds the change `word` with the password's SCRAM verifier: the rounds, a comma, and the salt and keys in hexadecimal.
- */
+/* Adds the change `word` with the password's SCRAM verifier. */
 static Status
-add_verifier(Changes *c, const char *word, const char *password, uint32_t rounds,
-			 const uint8_t salt[SCRAM_SALT])
+add_verifier(Changes *c, const char *word, Slice password, uint32_t rounds, const uint8_t salt[SCRAM_SALT])
 {
 	uint8_t salted[SHA256_SIZE];
-	char text[16 + 2 * (SCRAM_SALT + sizeof(ScramKeys)) + 1];
-	int n = snprintf(text, sizeof text, "%u,", (unsigned) rounds);
-	struct {
-		uint8_t salt[SCRAM_SALT];
-		ScramKeys keys;
-	} all;
-	const uint8_t *p = (const uint8_t *) &all;
+	char text[SCRAM_VERIFIER_TEXT];
+	ScramKeys keys;
 
-	memcpy(all.salt, salt, SCRAM_SALT);
-	scram_salt(slice_str(password), slice_of(salt, SCRAM_SALT), rounds, salted);
-	scram_keys(salted, &all.keys);
+	scram_salt(password, slice_of(salt, SCRAM_SALT), rounds, salted);
+	scram_keys(salted, &keys);
 	secret_wipe(salted, sizeof salted);
-	for (size_t i = 0; i < sizeof all; i++)
-		n += snprintf(text + n, sizeof text - (size_t) n, "%02x", p[i]);
+	scram_verifier_text(rounds, salt, &keys, text);
 	return add_text(c, word, text);
+}
+
+static void
+hash_text(const char *text, uint8_t hash[SHA256_SIZE])
+{
+	Sha256 h;
+
+	sha256_begin(&h);
+	sha256_add(&h, text, strlen(text));
+	sha256_end(&h, hash);
 }
 
 /* Reads the rounds and the salt of the user's existing password from the server's line NAME TAB salt TAB ROUNDS,HEX. */
@@ -281,7 +285,7 @@ add_password(Changes *c, const Args *a, const char *shown, char password[PASSWOR
 	const kv_bytes *file = a->option[OPT_PASSWORD_FILE];
 	bool typed = file != NULL || a->n < 2, beside = a->option[OPT_ADD] != NULL;
 	uint32_t rounds = typed ? SCRAM_ROUNDS_TYPED : SCRAM_ROUNDS_RANDOM;
-	uint8_t salt[SCRAM_SALT];
+	uint8_t salt[SCRAM_SALT], hash[SHA256_SIZE];
 	Status st;
 
 	if (beside)
@@ -289,7 +293,13 @@ add_password(Changes *c, const Args *a, const char *shown, char password[PASSWOR
 	else
 		KV_TRY(proc_random(salt, sizeof salt));
 	KV_TRY(typed ? read_password(file != NULL ? file->data : "-", password) : random_text(password));
-	st = add_verifier(c, beside ? "add_password" : "password", password, rounds, salt);
+	hash_text(password, hash);
+	/* Beside a password from Redis' hash, the second one has to be stored in the same way. */
+	if (beside && strstr(shown, "\thashed\t") != NULL)
+		st = add_verifier(c, "add_hashed_password", slice_of(hash, sizeof hash), rounds, salt);
+	else
+		st = add_verifier(c, beside ? "add_password" : "password", slice_str(password), rounds, salt);
+	secret_wipe(hash, sizeof hash);
 	if (typed)
 		secret_wipe(password, PASSWORD_MAX + 2);
 	return st;
@@ -318,7 +328,11 @@ static Status
 take_fact(Shown *s, const char *word, const char *value)
 {
 	if (strcmp(word, "grant") == 0)
-		return append_word(&s->permissions, "", value);
+		return append_word(&s->permissions, value[0] == '&' ? "\\" : "", value);
+	if (strcmp(word, "channel") == 0)
+		return append_word(&s->permissions, "&", value);
+	if (strcmp(word, "deny") == 0)
+		return append_word(&s->permissions, "deny:", value);
 	if (strcmp(word, "group") == 0)
 		return append_word(&s->permissions, "group:", value);
 	if (strcmp(word, "admin") == 0 || strcmp(word, "backup") == 0 || strcmp(word, "monitor") == 0 ||
@@ -336,6 +350,8 @@ take_fact(Shown *s, const char *word, const char *value)
 		snprintf(s->connections, sizeof s->connections, "%s", value);
 	else if (strcmp(word, "passwords") == 0)
 		s->login = value[0] == '0' ? "none" : value[0] == '1' ? "password" : "2 passwords";
+	else if (strcmp(word, "hashed") == 0)
+		s->login = strcmp(s->login, "password") == 0 ? "Redis password" : "2 Redis passwords";
 	else if (strcmp(word, "disabled") == 0)
 		s->login = "disabled";
 	else if (strcmp(word, "certificate") == 0 && strcmp(s->login, "disabled") != 0)
@@ -431,8 +447,8 @@ users_each(Ctl *ctl, void (*each)(void *arg, const char *name), void *arg)
 
 /* ---- user --------------------------------------------------------------------- */
 
-typedef enum UserAction { LIST, SHOW, ADD, GRANT, REVOKE, SET, PASSWD, DEL, ACTIONS } UserAction;
-static const char *const actions[] = { "list", "show", "add", "grant", "revoke", "set", "passwd", "del" };
+typedef enum UserAction { LIST, SHOW, ADD, GRANT, REVOKE, SET, PASSWD, DEL, IMPORT, ACTIONS } UserAction;
+static const char *const actions[] = { "list", "show", "add", "grant", "revoke", "set", "passwd", "del", "import" };
 /* Other names for the actions, which users of other programs may type. */
 static const struct {
 	const char *word;
@@ -442,8 +458,15 @@ static const struct {
 static Status
 gather(Changes *c, UserAction action, const Args *a, const char *shown, char password[PASSWORD_MAX + 2])
 {
-	for (int i = 2; i < a->n; i++)
-		KV_TRY(add_change(c, action == REVOKE ? "revoke" : "grant", a->positional[i]));
+	static const char *const words[2][2] = { { "grant", "revoke" }, { "channel", "revoke_channel" } };
+
+	for (int i = 2; i < a->n; i++) {
+		Slice grant = slice_kv(a->positional[i]);
+		bool of_channels = slice_has_prefix(grant, slice_str("&"));
+
+		grant = slice_after(grant, of_channels);
+		KV_TRY(add_change(c, words[of_channels][action == REVOKE], (kv_bytes){ grant.data, grant.len }));
+	}
 	KV_TRY(add_options(c, a, action == REVOKE));
 	if (a->option[OPT_DROP_OLD] != NULL)
 		return add_text(c, "passwords", "1");
@@ -515,6 +538,19 @@ read_users(Ctl *ctl, kv_client *client, UserAction action, const char *name)
 	return code;
 }
 
+static int
+import_users(Ctl *ctl, const Args *a)
+{
+	UserImportOptions o = { .tls = &a->option[OPT_SOURCE_CA], .is_dry_run = a->option[OPT_DRY_RUN] != NULL };
+
+	if (a->n != 2)
+		return ctl_usage(ctl, "user import takes one SOURCE: redis://HOST:PORT, or an ACL file");
+	o.source = a->positional[1].data;
+	for (; o.accepted_count < a->listed; o.accepted_count++)
+		o.accepted[o.accepted_count] = a->list[o.accepted_count];
+	return user_import(ctl, &o);
+}
+
 int
 run_user(Ctl *ctl, const Args *a)
 {
@@ -527,8 +563,10 @@ run_user(Ctl *ctl, const Args *a)
 		if (strcmp(also[i].word, a->positional[0].data) == 0)
 			action = also[i].is;
 	if (action == ACTIONS)
-		return ctl_usage(ctl, "unknown action \"%s\"; use list, show, add, grant, revoke, set, passwd or del",
+		return ctl_usage(ctl, "unknown action \"%s\"; use list, show, add, grant, revoke, set, passwd, del or import",
 						 (const char *) a->positional[0].data);
+	if (action == IMPORT)
+		return import_users(ctl, a);
 	if (action == LIST ? a->n > 1 : a->n < 2 && action != SHOW && action != PASSWD)
 		return ctl_usage(ctl, "user %s takes %s", actions[action],
 						 action == LIST ? "nothing" : "the NAME of a user");
@@ -579,11 +617,8 @@ static void
 hash_token(const char *token, char hex[2 * SHA256_SIZE + 1])
 {
 	uint8_t hash[SHA256_SIZE];
-	Sha256 h;
 
-	sha256_begin(&h);
-	sha256_add(&h, token, strlen(token));
-	sha256_end(&h, hash);
+	hash_text(token, hash);
 	for (size_t i = 0; i < SHA256_SIZE; i++)
 		snprintf(hex + 2 * i, 3, "%02x", hash[i]);
 }
