@@ -113,11 +113,11 @@ subtest 'commands and settings' => sub {
 };
 
 subtest 'users for the launcher' => sub {
-	my %rules = (app => '~* &* +@all -@dangerous', rw => '~* &* +@read +@write', admin => '~* +@all',
+	my %rules = (app => '~a*b &* +@all -@dangerous', rw => '~* &* +get +set', admin => '~* +@all',
 		prefix => '~a:* &a:* +@all -@admin', careful => '~* &* +@all -@admin -@scripting');
 	send_all(map {"ACL SETUSER $_ on >secret $rules{$_}"} keys %rules);
 	my $r = trial($url, qw(--for launcher));
-	findings_are($r->{problem}, 'those that it refuses', qr/has the user app: .*-\@dangerous/, qr/has the user rw: /);
+	findings_are($r->{problem}, 'those that it refuses', qr/has the user app: .*~a\*b/, qr/has the user rw: /);
 	unlike($r->{out} . $r->{err}, qr/[0-9a-f]{16}/, '... without their hashes');
 	like(trial($url)->{out}, qr/has 5 users besides default/, 'for a cluster they are only counted');
 	send_all(map {"ACL DELUSER $_"} keys %rules);

@@ -5,6 +5,7 @@
 use strict;
 use warnings;
 use Test::More;
+use Digest::SHA qw(sha256_hex);
 use FindBin;
 use lib "$FindBin::Bin/..";
 use Kvd::Launcher;
@@ -112,6 +113,14 @@ compare("user app on >pw $ALL -\@admin -flushall -flushdb -swapdb",
 	[ 'AUTH app pw', @PROBES, 'FLUSHALL', 'CONFIG GET hz', 'SAVE' ], [ @PROBES, 'FLUSHALL' ]);
 compare("user app on >pw %R~app:* ~app:x:* &app:* +\@all -\@admin",
 	[ 'AUTH app pw', grep { ref || !/PUBLISH app:1/ } @PROBES ]);
+compare("user app on >pw ~app:* &* +\@all -\@dangerous", [ 'AUTH app pw', @PROBES, 'KEYS app:*', 'FLUSHALL' ]);
+my $acl = test_dir() . '/users.acl';
+spew($acl, "user default on #${\ sha256_hex('one')} $ALL\nuser app on #${\ sha256_hex('pw')} ~app:* +\@read\n");
+compare("aclfile $acl", [ 'GET k', 'AUTH one', @PROBES ], [ 'AUTH app pw', grep { !ref } @PROBES ],
+	[ 'AUTH ' . sha256_hex('one') ]);
+$kvd->start;
+unlike($kvd->log, qr/differed/, 'a start does not write unchanged users');
+$kvd->stop;
 compare("user app off >pw ~one-key +get\nuser default on nopass $ALL", [ 'AUTH app pw', 'GET k' ]);
 is($kvd->start->kvctl(qw(user list --format json))->{out} =~ tr/{//, 0, 'no user is left over');
 $kvd->stop;
@@ -120,23 +129,31 @@ spew($conf, "user default on nopass ~* +\@all\n");
 is($kvd->start->ask('PUBLISH c m'), ":0\r\n", 'the line of Redis 6.0');
 $kvd->stop;
 for (
-	[ 'app on >secret ~* &* +@read', qr/no rule like \+\@read/ ],
-	[ "app on >secret $ALL -\@dangerous", qr/no rule like/ ],
-	[ "app on >secret $ALL -flushall", qr/all three/ ],
-	[ "app on >secret $ALL -\@scripting", qr/add -\@admin/ ],
-	[ 'app on >secret ~a*b &* +@all', qr/only prefixes/ ],
-	[ 'app on >secret ~app:* +@all', qr/same prefixes/ ],
-	[ 'app on >secret ~app:* &* +@all', qr/same prefixes/ ],
-	[ 'app on >secret %W~app:* &app:* +@all', qr/permission to read/ ],
+	[ 'app on >secret ~a*b &* +@all', qr/all keys that begin with a, .*KVD_REDIS_ACCEPT_MORE=app/ ],
+	[ 'app on >secret %W~app:* &app:* +@all', qr/could read all keys/ ],
+	[ 'app on >secret ~* +get', qr/could also send/ ],
 	[ "app on >a >b secret $ALL", qr/no rule/ ],
 	[ "app on nopass $ALL", qr/without a password/ ],
-	[ 'app on #' . 'a' x 64 . " $ALL", qr/hash/ ],
 	[ "default on nopass $ALL -\@admin", qr/may do everything/ ],
 	[ "default on $ALL", qr/no password/ ])
 {
 	spew($conf, "user $_->[0]\n");
-	like($kvd->refusal, qr/\A(?!.*secret).*redis.conf:1: user: not supported.*$_->[1]/, "refused: $_->[0]");
+	like($kvd->refusal, qr/\A(?!.*secret).*redis.conf:1: user: not supported.*$_->[1]/s, "refused: $_->[0]");
 }
+{
+	local $ENV{KVD_REDIS_ACCEPT_MORE} = 'other app';
+	spew($conf, "user app on >pw ~app:* +get\n");
+	is($kvd->start->ask('AUTH app pw', 'EXISTS app:none'), "+OK\r\n:0\r\n", 'the variable accepts more');
+	like($kvd->log, qr/the user app: more than in Redis: it could also send .* exists /, '... and the log says what');
+	$kvd->stop;
+}
+for ([ "aclfile $acl.none", qr/aclfile: .*users.acl.none/ ], [ "aclfile $acl\nuser app off", qr/user lines, too/ ]) {
+	spew($conf, "$_->[0]\n");
+	like($kvd->refusal, $_->[1], "refused: $_->[1]");
+}
+spew($conf, "aclfile $acl\n");
+spew($acl, "user default off\nuser app on >secret ~one-key +\@read\n");
+like($kvd->refusal, qr/users.acl:2: user: not supported/, 'a refusal names the line of the aclfile');
 
 note "the image's entry point";
 my $ENTRY_POINT = "$FindBin::Bin/../../contrib/container/redis-entrypoint";

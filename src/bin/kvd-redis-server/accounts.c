@@ -11,8 +11,6 @@
  */
 #include <stdlib.h>
 
-#include "common/escape.h"
-#include "common/scram.h"
 #include "launcher.h"
 #include "port/fs.h"
 #include "port/proc.h"
@@ -25,22 +23,7 @@
  * with a random password that it forgets.
  */
 #define KEEPER PROGRAM
-#define CHANGES_MAX (2 * WORDS_MAX + 16)
 #define TIMEOUT_MS 120000
-
-/*
- * The salted hashes of a user's passwords, which share one salt. The server gets only these, so a password may have any
- * length and characters.
- */
-typedef struct Verifiers {
-	uint8_t salt[SCRAM_SALT];
-	ScramKeys keys[2];
-} Verifiers;
-
-typedef struct Changes {
-	kv_bytes change[CHANGES_MAX];
-	size_t n;
-} Changes;
 
 static const char *
 marker_of(const char *name)
@@ -48,23 +31,25 @@ marker_of(const char *name)
 	return strcmp(name, "default") == 0 ? MARKER_DEFAULT : text_of(MARKER_USER "%s", name);
 }
 
-/* Sends a USER request. Unless `shown` is NULL, *shown gets a newline followed by the server's answer. */
+/*
+ * Sends a USER request. `changes` may be NULL. Unless `shown` is NULL, *shown gets a newline followed by the server's
+ * answer.
+ */
 static Status
-ask(kv_client *c, int action, const char *name, const Changes *changes, const char **shown)
+ask(kv_client *c, int action, const char *name, const SliceArray *changes, const char **shown)
 {
+	size_t n = changes != NULL ? ARRAY_COUNT(*changes) : 0;
+	kv_bytes *texts = room_of((n + 1) * sizeof *texts);
 	kv_value answer = { 0 };
-	int code = kv_user(c, action, name, changes->change, changes->n, TIMEOUT_MS, &answer);
+	int code;
 
+	for (size_t i = 0; i < n; i++)
+		texts[i] = (kv_bytes){ changes->items[i].data, changes->items[i].len };
+	code = kv_user(c, action, name, texts, n, TIMEOUT_MS, &answer);
 	if (shown != NULL)
 		*shown = code == KV_OK ? text_of("\n%.*s", (int) answer.len, (const char *) answer.data) : "";
 	kv_value_free(&answer);
 	return (Status) code;
-}
-
-static void
-add_change(Changes *changes, const char *text)
-{
-	changes->change[changes->n++] = kv_str(text);
 }
 
 /* ---- passwords */
@@ -72,18 +57,7 @@ add_change(Changes *changes, const char *text)
 static size_t
 size_of_verifiers(const Account *a)
 {
-	return SCRAM_SALT + (size_t) a->passwords * sizeof(ScramKeys);
-}
-
-static void
-derive_keys(const Account *a, Verifiers *v)
-{
-	uint8_t salted[SHA256_SIZE];
-
-	for (int i = 0; i < a->passwords; i++) {
-		scram_salt(slice_str(a->password[i]), slice_of(v->salt, SCRAM_SALT), SCRAM_ROUNDS_TYPED, salted);
-		scram_keys(salted, &v->keys[i]);
-	}
+	return SCRAM_SALT + (size_t) a->user.passwords * sizeof(ScramKeys);
 }
 
 /*
@@ -94,7 +68,7 @@ static bool
 has_passwords(const char *marker, const Account *a, const char *shown)
 {
 	bool is_same = false;
-	Verifiers v = { 0 };
+	AclVerifiers v = { 0 };
 	char *stored;
 	size_t len;
 
@@ -103,118 +77,56 @@ has_passwords(const char *marker, const Account *a, const char *shown)
 	if (len == size_of_verifiers(a)) {
 		memcpy(&v, stored, len);
 		if (strcmp(a->name, KEEPER) != 0)
-			derive_keys(a, &v);
+			acl_derive_keys(&a->user, &v);
 		is_same = secret_equal(&v, stored, len);
 	}
 	free(stored);
 	return is_same && strstr(shown, hex_of(v.salt, sizeof v.salt)) != NULL;
 }
 
-static Status
-change_passwords(const Account *a, Verifiers *v, Changes *changes)
-{
-	KV_TRY(proc_random(v->salt, sizeof v->salt));
-	derive_keys(a, v);
-	for (int i = 0; i < a->passwords; i++)
-		add_change(changes, text_of("%s=%d,%s%s", i == 0 ? "password" : "add_password", SCRAM_ROUNDS_TYPED,
-									hex_of(v->salt, sizeof v->salt), hex_of(&v->keys[i], sizeof v->keys[i])));
-	return ST_OK;
-}
-
-/* ---- permissions */
-
-static void
-change_flag(const Account *a, const char *shown, const char *word, bool is_wanted, Changes *changes)
-{
-	if ((strstr(shown, text_of("\n%s\t%s\tyes\n", a->name, word)) != NULL) != is_wanted)
-		add_change(changes, text_of("%s=%s", word, is_wanted ? "yes" : "no"));
-}
-
-static const char *
-grant_text(const Grant *g)
-{
-	return text_of("%s=%s", g->prefix, g->writes ? "rw" : "r");
-}
+/* ---- users */
 
 /*
- * Compares one of the server's grants, "PREFIX=PERMISSIONS", with those of `a`. Sets is_there[i] if it equals grant i,
- * and adds its revocation to `changes` if it equals none.
+ * Sends the changes, if there are any, that make the stored user equal to `u`. It also gets new passwords, unless `v`
+ * is NULL.
  */
-static void
-look_at_grant(const Account *a, Slice grant, bool *is_there, Changes *changes)
-{
-	bool is_wanted = false;
-
-	for (int i = 0; i < a->grants; i++) {
-		if (slice_eq(grant, slice_str(grant_text(&a->grant[i]))))
-			is_wanted = is_there[i] = true;
-	}
-	while (grant.len > 0 && grant.data[--grant.len] != '=')
-		continue;
-	if (!is_wanted && changes->n < WORDS_MAX)
-		add_change(changes, text_of("revoke=%.*s", (int) grant.len, (const char *) grant.data));
-}
-
 static Status
-change_grants(const Account *a, const char *shown, Changes *changes)
+send_user(kv_client *c, const char *name, const AclUser *u, const char *shown, AclVerifiers *v)
 {
-	const char *head = text_of("\n%s\tgrant\t", a->name);
-	bool is_there[WORDS_MAX] = { 0 };
-	Buf grant = { 0 };
-	Status st = ST_OK;
+	bool exists = shown[0] != '\0';
+	AclChanges changes = { 0 };
+	Status st = v != NULL ? acl_change_passwords(u, v, &changes) : ST_OK;
 
-	for (const char *line = shown; st == ST_OK && (line = strstr(line, head)) != NULL;) {
-		line += strlen(head);
-		buf_clear(&grant);
-		st = unescape(&grant, line, strcspn(line, "\n"));
-		if (st == ST_OK)
-			look_at_grant(a, slice_buf(&grant), is_there, changes);
-	}
-	buf_free(&grant);
-	for (int i = 0; i < a->grants; i++)
-		if (!is_there[i])
-			add_change(changes, text_of("grant=%s", grant_text(&a->grant[i])));
+	if (st == ST_OK)
+		st = acl_change_rights(u, slice_str(shown), &changes);
+	if (st == ST_OK && ARRAY_COUNT(changes.texts) > 0)
+		st = ask(c, exists ? KV_USER_CHANGE : KV_USER_ADD, name, &changes.texts, NULL);
+	if (st == ST_OK && exists && ARRAY_COUNT(changes.texts) > 0)
+		log_line("the user %s differed from the directives, and now has their passwords and permissions", name);
+	acl_changes_free(&changes);
 	return st;
 }
-
-static Status
-change_permissions(const Account *a, const char *shown, Changes *changes)
-{
-	change_flag(a, shown, "no_flush", a->may_not_flush, changes);
-	change_flag(a, shown, "admin", a->is_admin, changes);
-	change_flag(a, shown, "disabled", false, changes);
-	if (a->is_admin)
-		return ST_OK;
-	change_flag(a, shown, "monitor", a->monitors, changes);
-	change_flag(a, shown, "script", a->runs_scripts, changes);
-	return change_grants(a, shown, changes);
-}
-
-/* ---- users */
 
 /* Creates or updates a user. Its marker file is written first, so that a later start can always remove the user. */
 static Status
 store_user(const char *store, kv_client *c, const Account *a)
 {
 	const char *marker = marker_path(store, marker_of(a->name)), *shown;
-	Changes *changes = room_of(sizeof *changes);
-	Status st = ask(c, KV_USER_SHOW, a->name, changes, &shown);
-	bool exists = st == ST_OK, keeps_passwords = has_passwords(marker, a, shown);
-	Verifiers v = { 0 };
+	Status st = ask(c, KV_USER_SHOW, a->name, NULL, &shown);
+	AclVerifiers v = { 0 }, *renewed = has_passwords(marker, a, shown) ? NULL : &v;
+	AclUser u = a->user;
 
 	if (st != ST_OK && st != ST_NOT_FOUND)
 		return st;
 	if (!fs_is_file(marker))
 		KV_TRY(fs_replace_file(marker, "", 0));
-	if (!keeps_passwords)
-		KV_TRY(change_passwords(a, &v, changes));
-	KV_TRY(change_permissions(a, shown, changes));
-	if (changes->n > 0)
-		KV_TRY(ask(c, exists ? KV_USER_CHANGE : KV_USER_ADD, a->name, changes, NULL));
-	if (exists && changes->n > 0)
-		log_line("the user %s differed from the directives, and now has their passwords and permissions",
-				 a->name);
-	return keeps_passwords ? ST_OK : fs_replace_file(marker, &v, size_of_verifiers(a));
+	st = send_user(c, a->name, &u, shown, renewed);
+	/* A server that is held at the feature level of 0.7 has no grants for channels, and may not need them. */
+	if (st == ST_BAD_REQUEST && acl_drop_channel_grants(&u))
+		st = send_user(c, a->name, &u, shown, renewed);
+	if (st != ST_OK)
+		return status_prefix(st, "the user %s", a->name);
+	return renewed == NULL ? ST_OK : fs_replace_file(marker, &v, size_of_verifiers(a));
 }
 
 static Status
@@ -224,39 +136,35 @@ store_keeper(const char *store, kv_client *c)
 	uint8_t secret[SHA256_SIZE];
 
 	KV_TRY(proc_random(secret, sizeof secret));
-	*keeper = (Account){
-		.name = KEEPER, .password = { hex_of(secret, sizeof secret) }, .passwords = 1, .is_admin = true
-	};
+	acl_make_admin(keeper, KEEPER, hex_of(secret, sizeof secret));
 	return store_user(store, c, keeper);
 }
 
 static Status
 delete_user(kv_client *c, const char *name)
 {
-	const Changes *none = room_of(sizeof *none);
-	Status st = ask(c, KV_USER_SHOW, name, none, NULL);
+	Status st = ask(c, KV_USER_SHOW, name, NULL, NULL);
 
 	if (st == ST_OK)
-		st = ask(c, KV_USER_DELETE, name, none, NULL);
+		st = ask(c, KV_USER_DELETE, name, NULL, NULL);
 	return st == ST_NOT_FOUND ? ST_OK : st;
 }
 
 static Status
 set_mode(kv_client *c, const char *mode)
 {
-	Changes *changes = room_of(sizeof *changes);
+	kv_bytes change = kv_str(text_of("mode=%s", mode));
 	const char *shown;
 
-	KV_TRY(ask(c, KV_USER_MODE, NULL, changes, &shown));
-	add_change(changes, text_of("mode=%s", mode));
-	return strstr(shown, mode) != NULL ? ST_OK : ask(c, KV_USER_MODE, NULL, changes, NULL);
+	KV_TRY(ask(c, KV_USER_MODE, NULL, NULL, &shown));
+	return strstr(shown, mode) != NULL ? ST_OK : (Status) kv_user(c, KV_USER_MODE, NULL, &change, 1, TIMEOUT_MS, NULL);
 }
 
 static bool
 is_wanted(const Accounts *all, const char *name)
 {
 	for (int i = 0; i < all->n; i++)
-		if (all->account[i].passwords > 0 && strcmp(all->account[i].name, name) == 0)
+		if (all->account[i].user.passwords > 0 && strcmp(all->account[i].name, name) == 0)
 			return true;
 	return false;
 }
@@ -275,7 +183,7 @@ static bool
 needs_keeper(const Accounts *all)
 {
 	for (int i = 0; i < all->n; i++)
-		if (all->account[i].passwords > 0 && all->account[i].is_admin)
+		if (all->account[i].user.passwords > 0 && acl_is_admin(&all->account[i].user))
 			return false;
 	return !all->is_open || admits_only_locals(all);
 }
@@ -328,7 +236,7 @@ accounts_need_applying(const char *store)
 {
 	const Marked *marked = NULL;
 
-	return options.users != NULL || options.password.text[0] != '\0' ||
+	return options.users != NULL || options.acl_file.text[0] != '\0' || options.password.text[0] != '\0' ||
 		   marker_exists(store, MARKER_DEFAULT) ||
 		   (fs_list(store, collect_marked, (void *) &marked) == ST_OK && marked != NULL);
 }
@@ -340,7 +248,7 @@ accounts_list_others(const char *store, kv_client *c, const char **names)
 	const char *line;
 
 	*names = "";
-	KV_TRY(ask(c, KV_USER_LIST, NULL, room_of(sizeof(Changes)), &line));
+	KV_TRY(ask(c, KV_USER_LIST, NULL, NULL, &line));
 	while ((line = strchr(line, '\n')) != NULL) {
 		const char *name = text_of("%.*s", (int) strcspn(line + 1, "\t\n"), line + 1);
 
@@ -369,7 +277,7 @@ accounts_apply(const char *store, kv_client *c, AccountsScope scope)
 		KV_TRY(store_keeper(store, c));
 	for (int admins = 1; admins >= 0; admins--) {
 		for (const Account *a = all.account; a < all.account + all.n; a++)
-			if (a->passwords > 0 && a->is_admin == admins && is_in_scope(a, scope))
+			if (a->user.passwords > 0 && acl_is_admin(&a->user) == admins && is_in_scope(a, scope))
 				KV_TRY(store_user(store, c, a));
 		if (admins)
 			KV_TRY(update_mode(store, c, &all));

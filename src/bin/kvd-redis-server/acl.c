@@ -1,275 +1,114 @@
 /*
- * acl.c - translates requirepass and the ACL user lines of redis.conf into kvd's users. It writes nothing.
+ * acl.c - translates requirepass, the user lines of redis.conf and the aclfile into kvd's users. It writes nothing.
  *
- * kvd-redis-server must not silently widen or break a user's access, but kvd's permissions are coarser than Redis'.
- * They have prefixes instead of patterns, one grant for keys and channels of the same name, and no lists of commands.
- * So a line stops the start unless kvd can give its user the same keys and channels, and deny what the line denies.
+ * fe_utils/redis_acl.h translates each line. kvd-redis-server must not silently widen a user's access, so a line that
+ * would give more than in Redis stops the start, unless the variable KVD_REDIS_ACCEPT_MORE names its user. The log
+ * names all other differences.
  *
- * Two differences are accepted. Only a user with all keys and commands becomes an administrator, so others may lose
- * administrative commands. And an administrator whose line names no channels gets all of them.
+ * The lines are translated once, at the start. Only the password of the user "default" can change later.
  */
 #include <stdlib.h>
 #include <strings.h>
 
-#include "common/sha256.h"
-#include "common/user.h"
+#include "common/slice_take.h"
+#include "common/text.h"
 #include "launcher.h"
+#include "port/fs.h"
 
-#define DEFAULT_USER "default"
-#define USERS_HELP " Change the line, or remove it and add the user with kvctl user add (doc/users.md)"
+#define ACCEPT_VARIABLE "KVD_REDIS_ACCEPT_MORE"
+#define USERS_HELP " Change the line, or remove it and add the user with kvctl user add (doc/redis-users.md)"
+#define ACL_FILE_MAX ((size_t) 16 << 20)
+/* The most bytes of the differences that the message of a refusal repeats. */
+#define MORE_SHOWN 120
 
-/* The ACL rules that may follow +@all. The last three together make up kvd's no-flush. */
-#define REMOVALS "-@admin -@scripting -flushall -flushdb -swapdb"
-enum { NO_ADMIN = 1, NO_SCRIPTS = 2, NO_FLUSH = 4 | 8 | 16 };
-
-/* The state of a user while the rules of its ACL line are read. */
-typedef struct Rules {
-	Account account;
+typedef struct UserLine {
+	AclUser user;
+	/* The origin of a directive, or nullptr for the line with this number in the aclfile. */
 	const char *origin;
-	bool is_on, needs_no_password, has_all_commands, names_channels;
-	unsigned removed; /* Bit i is set if the line has rule i of REMOVALS. */
-	Words channels;   /* The prefixes of the channels that the user may use. */
-	/* Why kvd cannot express the line, or NULL if it can. It is ignored for a user that is off. */
-	const char *obstacle;
-} Rules;
+	int number;
+} UserLine;
 
-static void
-object(Rules *r, const char *why)
-{
-	if (r->obstacle == NULL)
-		r->obstacle = why;
-}
+static struct {
+	bool is_read;
+	ARRAY_OF(UserLine) lines;
+	/* The text of the aclfile, into which its users point. */
+	Buf text;
+	Arena memory;
+	/* requirepass as it was at the start, or nullptr if it was not given. A hash is compared with this one. */
+	const char *first_password;
+} known;
 
-/* ---- passwords */
-
-static const char *
-hash_of(const char *password)
-{
-	uint8_t hash[SHA256_SIZE];
-	Sha256 h;
-
-	sha256_begin(&h);
-	sha256_add(&h, password, strlen(password));
-	sha256_end(&h, hash);
-	return hex_of(hash, sizeof hash);
-}
-
-static void
-remove_password(Account *a, const char *password)
-{
-	int kept = 0;
-
-	for (int i = 0; i < a->passwords; i++)
-		if (strcmp(a->password[i], password) != 0)
-			a->password[kept++] = a->password[i];
-	a->passwords = kept;
-}
-
-static void
-add_password(Rules *r, const char *password)
-{
-	Account *a = &r->account;
-
-	remove_password(a, password);
-	r->needs_no_password = false;
-	a->password[a->passwords++] = password;
-}
-
-/*
- * Handles a rule #HASH. It is accepted only as the hash of `known`, the value of requirepass, which CONFIG REWRITE
- * writes. kvd cannot check a login against any other hash.
- */
-static void
-add_hash(Rules *r, const char *hash, const char *known)
-{
-	if (known[0] != '\0' && strcmp(hash, hash_of(known)) == 0)
-		add_password(r, known);
-	else if (strcmp(r->account.name, DEFAULT_USER) == 0)
-		object(r,
-			   "it disagrees with requirepass. kvd cannot check a hash, so it needs the password itself: set "
-			   "requirepass to it, or write >PASSWORD.");
-	else
-		object(r, "not supported. kvd cannot check a hash, so write >PASSWORD.");
-}
-
-/* ---- keys and channels */
-
-/*
- * Returns the prefix of a pattern such as app:*. For any other kind of pattern, records an obstacle and returns NULL.
- */
-static const char *
-prefix_of(Rules *r, const char *pattern)
-{
-	size_t len = strcspn(pattern, "*?[\\");
-
-	if (strcmp(pattern + len, "*") == 0 && len <= USER_PREFIX_MAX)
-		return text_of("%.*s", (int) len, pattern);
-	object(r, text_of("not supported. kvd grants only prefixes such as app:*, and %s is none.", pattern));
-	return NULL;
-}
-
-/* Adds a grant for a rule "~PATTERN" or "%RW~PATTERN". */
-static void
-add_keys(Rules *r, const char *rule)
-{
-	const char *kinds = lower_case(text_of("%.*s", (int) strcspn(rule, "~"), rule));
-	const char *prefix = prefix_of(r, rule + strlen(kinds) + (rule[strlen(kinds)] == '~'));
-	Account *a = &r->account;
-
-	if (prefix != NULL)
-		a->grant[a->grants++] = (Grant){ prefix, rule[0] == '~' || strchr(kinds, 'r') != NULL,
-										 rule[0] == '~' || strchr(kinds, 'w') != NULL };
-}
-
-static void
-add_channels(Rules *r, const char *pattern)
-{
-	const char *prefix = prefix_of(r, pattern);
-
-	if (prefix != NULL)
-		words_add(&r->channels, prefix);
-}
-
-/*
- * Gives each grant the permissions of the shorter prefixes that cover it. Redis adds up all patterns that match a key,
- * but in kvd the longest prefix decides.
- */
-static void
-add_up_grants(Account *a)
-{
-	for (Grant *g = a->grant; g < a->grant + a->grants; g++) {
-		for (const Grant *other = a->grant; other < a->grant + a->grants; other++) {
-			g->reads |= other->reads && begins_with(g->prefix, other->prefix);
-			g->writes |= other->writes && begins_with(g->prefix, other->prefix);
-		}
-	}
-}
+/* ---- reading the lines */
 
 static bool
-covers(const Words *prefixes, const char *name)
+has_line(Slice name)
 {
-	for (int i = 0; i < prefixes->n; i++)
-		if (begins_with(name, prefixes->word[i]))
+	for (size_t i = 0; i < ARRAY_COUNT(known.lines); i++)
+		if (slice_eq(known.lines.items[i].user.name, name))
 			return true;
 	return false;
 }
 
-static bool
-channels_are_the_keys(const Rules *r)
+/* An AclLineVisit that translates a line, and keeps it. `origin` points to the text for UserLine.origin. */
+static Status
+keep_line(void *origin, const Slice *word, size_t n, int number)
 {
-	Words keys = { 0 };
+	UserLine line = { .origin = *(const char **) origin, .number = number };
+	AclOrigin redis = { .all_channels = strcasecmp(options.default_channels.text, "allchannels") == 0 };
 
-	for (int i = 0; i < r->account.grants; i++) {
-		words_add(&keys, r->account.grant[i].prefix);
-		if (!covers(&r->channels, r->account.grant[i].prefix))
-			return false;
+	KV_TRY(acl_translate(word, n, redis, &line.user));
+	return buf_append(&known.lines.buf, &line, sizeof line);
+}
+
+/* If a user has several lines, the last one counts. options.users lists it first. */
+static Status
+read_directives(void)
+{
+	for (const Line *line = options.users; line != nullptr; line = line->next) {
+		const char *origin = line->origin;
+		Slice word[WORDS_MAX] = {};
+
+		for (int i = 1; i < line->words.n; i++)
+			word[i - 1] = slice_str(line->words.word[i]);
+		if (!has_line(word[0]))
+			KV_TRY(keep_line((void *) &origin, word, (size_t) line->words.n - 1, 0));
 	}
-	for (int i = 0; i < r->channels.n; i++)
-		if (!covers(&keys, r->channels.word[i]))
-			return false;
-	return true;
+	return ST_OK;
 }
 
-static bool
-has_all_keys(const Account *a)
+static Status
+read_acl_file(const char *path)
 {
-	for (int i = 0; i < a->grants; i++)
-		if (a->grant[i].prefix[0] == '\0' && a->grant[i].reads && a->grant[i].writes)
-			return true;
-	return false;
+	const char *origin = nullptr;
+	char *bytes;
+	size_t len;
+	Status st;
+
+	if (options.users != nullptr)
+		return status_fail(ST_BAD_SETTING, "%s: there are user lines, too. Move them into that file",
+						   options.acl_file.origin);
+	if (fs_read_file(path, ACL_FILE_MAX, &bytes, &len) != ST_OK)
+		return status_prefix(ST_BAD_SETTING, "%s", options.acl_file.origin);
+	st = buf_reserve(&known.text, TEXT_ROOM(len));
+	if (st == ST_OK)
+		st = text_decode_file(slice_of(bytes, len), path, (char *) known.text.data, &known.text.len);
+	free(bytes);
+	KV_TRY(st);
+	return acl_read_lines(slice_buf(&known.text), path, &known.memory, keep_line, (void *) &origin);
 }
 
-/* ---- a line */
-
-static void
-begin_rules(Rules *r, const Line *line)
+static Status
+read_lines(void)
 {
-	*r = (Rules){ .account.name = line->words.word[1], .origin = line->origin };
-	if (strcasecmp(options.default_channels.text, "allchannels") == 0)
-		words_add(&r->channels, "");
+	if (known.is_read)
+		return ST_OK;
+	known.first_password = options.password.origin != nullptr ? options.password.text : nullptr;
+	KV_TRY(options.acl_file.text[0] != '\0' ? read_acl_file(options.acl_file.text) : read_directives());
+	known.is_read = true;
+	return ST_OK;
 }
 
-/* Applies a rule that is one fixed word, such as nopass. Returns false if `rule` is no such word. */
-static bool
-take_word(Rules *r, const char *rule)
-{
-	if (index_of_word("on off", rule) >= 0) {
-		r->is_on = strcasecmp(rule, "on") == 0;
-	} else if (index_of_word("nopass resetpass", rule) >= 0) {
-		r->needs_no_password = strcasecmp(rule, "nopass") == 0;
-		r->account.passwords = 0;
-	} else if (index_of_word("allkeys resetkeys", rule) >= 0) {
-		r->account.grants = 0;
-		if (strcasecmp(rule, "allkeys") == 0)
-			add_keys(r, "~*");
-	} else if (index_of_word("allchannels resetchannels", rule) >= 0) {
-		r->channels.n = 0;
-		r->names_channels = true;
-		if (strcasecmp(rule, "allchannels") == 0)
-			add_channels(r, "*");
-	} else if (index_of_word("allcommands +@all nocommands -@all", rule) >= 0) {
-		r->has_all_commands = index_of_word("allcommands +@all", rule) >= 0;
-		r->removed = 0;
-	} else if (index_of_word(REMOVALS, rule) >= 0) {
-		r->removed |= 1U << index_of_word(REMOVALS, rule);
-	} else {
-		return index_of_word("sanitize-payload skip-sanitize-payload clearselectors alldbs", rule) >= 0;
-	}
-	return true;
-}
-
-/* Applies one rule of a user line. An unknown word may be a password that lacks its >, so no message quotes it. */
-static void
-take_rule(Rules *r, const Line *line, const char *rule, const char *known_password)
-{
-	if (take_word(r, rule))
-		return;
-	r->names_channels |= rule[0] == '&';
-	if (strcasecmp(rule, "reset") == 0)
-		begin_rules(r, line);
-	else if (rule[0] == '>')
-		add_password(r, rule + 1);
-	else if (rule[0] == '<')
-		remove_password(&r->account, rule + 1);
-	else if (rule[0] == '#')
-		add_hash(r, rule + 1, known_password);
-	else if (rule[0] == '~' || rule[0] == '%')
-		add_keys(r, rule);
-	else if (rule[0] == '&')
-		add_channels(r, rule + 1);
-	else if (rule[0] == '+' || rule[0] == '-')
-		object(r, text_of("not supported. kvd has no rule like %s: only +@all, and after it " REMOVALS ".",
-						  rule));
-	else
-		object(r, "not supported. It has a selector, or a word that is no rule.");
-}
-
-static void
-check_permissions(Rules *r)
-{
-	Account *a = &r->account;
-	bool is_whole = has_all_keys(a);
-
-	add_up_grants(a);
-	a->is_admin = is_whole && r->removed == 0;
-	a->monitors = (r->removed & NO_ADMIN) == 0;
-	a->runs_scripts = (r->removed & NO_SCRIPTS) == 0;
-	a->may_not_flush = (r->removed & NO_FLUSH) != 0;
-	if (!r->has_all_commands)
-		object(r, "not supported. kvd cannot list the commands of a user, so the line needs +@all.");
-	if (a->may_not_flush && is_whole && (r->removed & NO_FLUSH) != NO_FLUSH)
-		object(r, "not supported. kvd denies only all three of -flushall -flushdb -swapdb.");
-	if (is_whole && !a->is_admin && a->monitors)
-		object(r, "not supported. An administrator of kvd has all commands, so add -@admin.");
-	for (int i = 0; i < a->grants; i++)
-		if (!a->grant[i].reads)
-			object(r, "not supported. Most of kvd's writes need the permission to read, too.");
-	/* Redis 6.0 had no rules for channels, and an administrator could give them to itself anyway. */
-	if (!channels_are_the_keys(r) && !(a->is_admin && !r->names_channels))
-		object(r, "not supported. kvd gives a user the channels that are named like its keys, so the line "
-				  "needs the "
-				  "same prefixes for both, as in ~app:* &app:*.");
-}
+/* ---- the user "default" */
 
 static bool
 password_is_from_config_set(void)
@@ -287,91 +126,129 @@ acl_why_password_is_optional(void)
 }
 
 /*
- * Reconciles the line of the user "default" with requirepass. In Redis the line wins, but a nopass that opens a server
- * with requirepass is hardly intended, so it is refused.
+ * Reconciles the line of the user "default" with requirepass, and returns why that fails, or nullptr. In Redis the line
+ * wins. But a nopass that opens a server with requirepass is hardly intended, and neither is the hash of an earlier
+ * requirepass, which CONFIG REWRITE leaves behind.
  */
-static void
-check_default_password(Rules *r)
+static const char *
+reconcile_default(AclUser *u)
 {
 	const char *required = options.password.text;
-	Account *a = &r->account;
 
 	if (password_is_from_config_set() ||
-		(a->passwords == 0 && !r->needs_no_password && required[0] != '\0')) {
-		a->passwords = 0;
-		r->needs_no_password = required[0] == '\0';
+		(u->passwords == 0 && !u->needs_no_password && required[0] != '\0')) {
+		u->passwords = 0;
+		u->needs_no_password = required[0] == '\0';
 		if (required[0] != '\0')
-			add_password(r, required);
+			acl_add_password(u, slice_str(required));
+	} else if (known.first_password != nullptr && !acl_learn_password(u, slice_str(known.first_password)) &&
+			   u->passwords > 0 && u->password[0].text.data == nullptr) {
+		return "it disagrees with requirepass, because it has the hash of another password. Remove one of "
+			   "the two.";
 	}
-	if (r->needs_no_password && acl_why_password_is_optional() != NULL)
-		a->password[a->passwords++] = required;
-	else if (r->needs_no_password && required[0] != '\0')
-		object(r, "it disagrees with requirepass. Remove one of the two.");
-	if (r->needs_no_password && !a->is_admin)
-		object(r, "not supported. In kvd, clients that need no password may do everything.");
-	if (!r->needs_no_password && a->passwords == 0)
-		object(r, "not supported. It has no password, and neither nopass nor off.");
+	if (u->needs_no_password && required[0] != '\0' && acl_why_password_is_optional() == nullptr)
+		return "it disagrees with requirepass. Remove one of the two.";
+	if (u->needs_no_password && !acl_is_admin(u))
+		return "not supported. In kvd, clients that need no password may do everything.";
+	if (!u->needs_no_password && u->passwords == 0)
+		return "not supported. It has no password, and neither nopass nor off.";
+	return nullptr;
 }
 
-static Status
-read_line(const Line *line, Rules *r)
-{
-	/* A hash is compared with requirepass as it was at the start, even after CONFIG SET. */
-	static const char *first_password;
-
-	if (first_password == NULL)
-		first_password = options.password.text;
-	begin_rules(r, line);
-	for (int i = 2; i < line->words.n; i++)
-		take_rule(r, line, line->words.word[i], first_password);
-	check_permissions(r);
-	if (strcmp(r->account.name, DEFAULT_USER) == 0)
-		check_default_password(r);
-	else if (r->needs_no_password)
-		object(r, "not supported. Only the user default can do without a password.");
-	if (r->account.passwords > 2)
-		object(r, "not supported. A user of kvd has at most two passwords.");
-	if (!user_name_ok(slice_str(r->account.name)) || strcmp(r->account.name, PROGRAM) == 0)
-		object(r, "not supported. A name has at most 63 letters, digits and the signs . _ - @.");
-	if (!r->is_on)
-		*r = (Rules){ .account.name = r->account.name };
-	return r->obstacle == NULL ? ST_OK
-							   : status_fail(ST_BAD_SETTING, "%s: %s" USERS_HELP, r->origin, r->obstacle);
-}
+/* ---- accounts */
 
 static bool
-has_account(const Accounts *all, const char *name)
+is_accepted(const Account *a)
 {
-	for (int i = 0; i < all->n; i++)
-		if (strcmp(all->account[i].name, name) == 0)
+	const char *names = getenv(ACCEPT_VARIABLE);
+
+	for (Slice rest = slice_str(names != nullptr ? names : ""); rest.len > 0;)
+		if (slice_eq(slice_take_until(&rest, ' '), a->user.name))
 			return true;
 	return false;
 }
 
-/* If a user has several lines, the last one counts. options.users lists it first. */
+/* A message has no room for a long list of commands, so the whole text goes before it. */
+static const char *
+refuse_more(const Account *a)
+{
+	Slice rest = slice_buf(&a->user.more), first = slice_take_until(&rest, '\n');
+	bool is_cut = first.len > MORE_SHOWN || rest.len > 0;
+
+	if (is_cut)
+		(void) fprintf(stderr, PROGRAM ": the user %s would get more than in Redis:\n%.*s", a->name,
+					   (int) a->user.more.len, (const char *) a->user.more.data);
+	return text_of(
+		"not supported. It would give more than in Redis: %.*s%s. To accept that, set " ACCEPT_VARIABLE
+		"=%s.",
+		(int) (first.len < MORE_SHOWN ? first.len : MORE_SHOWN), (const char *) first.data,
+		is_cut ? " ..." : "", a->name);
+}
+
+/* Returns why the server must not start with this user, or nullptr. */
+static const char *
+check_account(Account *a)
+{
+	const char *why = acl_obstacle(&a->user);
+
+	if (why != nullptr)
+		return text_of("not supported: %s.", why);
+	if (strcmp(a->name, PROGRAM) == 0)
+		return "not supported. This name is reserved.";
+	if (strcmp(a->name, ACL_DEFAULT_USER) == 0 && (why = reconcile_default(&a->user)) != nullptr)
+		return why;
+	return a->user.more.len > 0 && !is_accepted(a) ? refuse_more(a) : nullptr;
+}
+
+/* A user that is off gets no password, so that it is not stored, and its rules do not matter. */
+static Status
+add_account(Accounts *all, const UserLine *line)
+{
+	Account *a = &all->account[all->n++];
+	const char *why;
+
+	a->user = line->user;
+	a->name = text_of("%.*s", (int) a->user.name.len, (const char *) a->user.name.data);
+	if (!a->user.is_on) {
+		a->user.passwords = 0;
+		return ST_OK;
+	}
+	why = check_account(a);
+	if (why != nullptr)
+		return status_fail(ST_BAD_SETTING, "%s: %s" USERS_HELP,
+						   line->origin != nullptr
+							   ? line->origin
+							   : text_of("%s:%d: user", options.acl_file.text, line->number),
+						   why);
+	all->is_open |= a->user.needs_no_password;
+	if (a->user.needs_no_password && acl_why_password_is_optional() != nullptr)
+		acl_add_password(&a->user, slice_str(options.password.text));
+	return ST_OK;
+}
+
+void
+acl_make_admin(Account *a, const char *name, const char *password)
+{
+	*a = (Account){ .name = name, .user = { .name = slice_str(name), .is_on = true } };
+	a->user.rights.grant[a->user.rights.grants++] =
+		(UserGrant){ .kind = GRANT_CLUSTER, .permissions = PERM_ADMIN };
+	if (password[0] != '\0')
+		acl_add_password(&a->user, slice_str(password));
+}
+
 Status
 acl_accounts(Accounts *out)
 {
 	const char *required = options.password.text;
-	Rules *r = room_of(sizeof *r);
-	size_t lines = 0;
 
-	for (const Line *line = options.users; line != NULL; line = line->next)
-		lines++;
-	*out = (Accounts){ .account = room_of((lines + 1) * sizeof(Account)) };
-	for (const Line *line = options.users; line != NULL; line = line->next) {
-		if (has_account(out, line->words.word[1]))
-			continue;
-		KV_TRY(read_line(line, r));
-		out->is_open |= r->needs_no_password;
-		out->account[out->n++] = r->account;
-	}
-	if (has_account(out, DEFAULT_USER))
+	KV_TRY(read_lines());
+	*out = (Accounts){ .account = room_of((ARRAY_COUNT(known.lines) + 1) * sizeof(Account)) };
+	for (size_t i = 0; i < ARRAY_COUNT(known.lines); i++)
+		KV_TRY(add_account(out, &known.lines.items[i]));
+	if (has_line(slice_str(ACL_DEFAULT_USER)))
 		return ST_OK;
-	out->is_open = required[0] == '\0' || acl_why_password_is_optional() != NULL;
-	out->account[out->n++] = (Account){
-		.name = DEFAULT_USER, .password = { required }, .passwords = required[0] != '\0', .is_admin = true
-	};
+	out->is_open = required[0] == '\0' || acl_why_password_is_optional() != nullptr;
+	acl_make_admin(&out->account[out->n++], ACL_DEFAULT_USER, required);
 	return ST_OK;
 }
 
@@ -383,9 +260,20 @@ acl_is_open(void)
 	return acl_accounts(&all) == ST_OK && all.is_open;
 }
 
+static void
+log_differences(const Account *a, const char *before, Slice text)
+{
+	while (text.len > 0) {
+		Slice line = slice_take_until(&text, '\n');
+
+		log_line("the user %s: %s%.*s", a->name, before, (int) line.len, (const char *) line.data);
+	}
+}
+
 void
 acl_explain(void)
 {
+	bool has_common_commands = false;
 	Accounts all;
 
 	if (acl_accounts(&all) != ST_OK)
@@ -393,9 +281,13 @@ acl_explain(void)
 	if (all.is_open && acl_why_password_is_optional() != NULL)
 		log_line("warning: %s, so clients need not log in. To require a login, choose another password",
 				 acl_why_password_is_optional());
-	for (const Account *a = all.account; a < all.account + all.n; a++)
-		if (a->passwords > 0 && !a->is_admin)
-			log_line(
-				"the user %s is no administrator of kvd, so it cannot change the server or its functions%s",
-				a->name, has_all_keys(a) ? "" : ", nor use commands on all keys");
+	for (const Account *a = all.account; a < all.account + all.n; a++) {
+		if (a->user.passwords == 0)
+			continue;
+		log_differences(a, "more than in Redis: ", slice_buf(&a->user.more));
+		log_differences(a, "", slice_buf(&a->user.remarks));
+		has_common_commands |= a->user.gets_common_commands;
+	}
+	if (has_common_commands)
+		log_line("%s", ACL_COMMON_COMMANDS);
 }

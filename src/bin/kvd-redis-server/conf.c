@@ -117,7 +117,7 @@ take_lines(char *text, const char *name)
 }
 
 static Status
-read_bytes(FILE *in, const char *name, Buf *bytes)
+read_to_end(FILE *in, const char *name, Buf *bytes)
 {
 	while (!feof(in) && !ferror(in)) {
 		KV_TRY(buf_reserve(bytes, BUFSIZ));
@@ -130,7 +130,7 @@ static Status
 read_stream(FILE *in, const char *name)
 {
 	Buf bytes = { 0 }, text = { 0 };
-	Status st = read_bytes(in, name, &bytes);
+	Status st = read_to_end(in, name, &bytes);
 
 	if (st == ST_OK)
 		st = buf_reserve(&text, TEXT_ROOM(bytes.len));

@@ -13,9 +13,6 @@
 #define ADVICE_MIN_REPLICAS "Make a cluster, in which a majority has each write (doc/cluster.md)."
 #define ADVICE_CLUSTER "Set up shards with hashed keys (doc/shards.md)."
 #define ADVICE_MODULES "kvd has only JSON. Remove the directive if no program uses this module."
-#define ADVICE_ACLFILE                                                                                       \
-	"Its lines are user directives, so name the file with include instead. "                                 \
-	"Write each password there as >PASSWORD, not as a hash."
 #define ADVICE_PRELOAD                                                                                       \
 	"Put that backup into dir, as the dump or as the append-only files, and remove the directive."
 #define ADVICE_TLS_USER "Use kvctl user add --certificate (doc/users.md)."

@@ -27,7 +27,6 @@ static const Refused refused[] = {
 	{ "replicaof", "", false, ADVICE_REPLICAOF },
 	{ "min-replicas-to-write", "0", false, ADVICE_MIN_REPLICAS },
 	{ "preload-file", "", false, ADVICE_PRELOAD },
-	{ "aclfile", "", false, ADVICE_ACLFILE },
 	{ "tls-auth-clients-user", "off", true, ADVICE_TLS_USER },
 	{ "tls-ca-cert-dir", "", true, ADVICE_TLS_CA_DIR },
 	{ "tls-key-file-pass", "", true, ADVICE_TLS_PASSPHRASE },

@@ -126,9 +126,9 @@ trial_check_users(Trial *t)
 	if (users > 1)
 		trial_add(t, SEVERITY_ADVICE, "settings", NULL,
 				  t->for_launcher
-					  ? "kvd-redis-server makes a user for each user directive. It needs each password "
-						"as >PASSWORD, not as a hash. " CHECK_FILE
-					  : "Make them with kvctl user add (doc/users.md).",
+					  ? "kvd-redis-server makes a user for each user directive, and for each line of the "
+						"aclfile. " CHECK_FILE
+					  : "Copy them with kvctl user import (doc/redis-users.md).",
 				  "Redis has %zu user%s besides default, and an import copies no users", users - 1,
 				  users == 2 ? "" : "s");
 	return ST_OK;
