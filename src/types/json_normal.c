@@ -3,24 +3,30 @@
  *
  * The text is read once, with the reader of common/json.h, and written as it is read. Repeated names are found when
  * their object ends, by sorting its members, so no choice of names makes that slow.
+ *
+ * Most tokens are in normal form already, and this is most of the cost of JSON.SET. So the output always has room for
+ * the rest of the text, and such tokens are copied without a call.
  */
 #include <stdlib.h>
 
 #include "common/escape.h"
+#include "json_word.h"
 #include "types/json_value.h"
 
-/* Up to this many members, comparing all pairs of names is quicker than sorting. */
-#define PAIRWISE_MAX 16
+/* Up to this many members, comparing all pairs of tags is quicker than sorting. */
+#define PAIRWISE_MAX 64
 /* Sorting costs about this many steps for each member. */
 #define STEPS_PER_SORTED 32
+/* Strings are copied in words of this size, so the output has that much room to spare. */
+#define WORD 8
 
 /* A member that has been written. Its offsets count from the start of the output. */
 typedef struct Member {
 	/* Is only set while the members are sorted, because the output may move. */
 	const uint8_t *name;
 	uint32_t at, name_len, len;
-	/* The offset of the first member with this name. */
-	uint32_t place;
+	/* A hash of the name. After sorting, it is the offset of the first member with this name. */
+	uint32_t tag;
 } Member;
 
 typedef struct Normalizer {
@@ -60,35 +66,64 @@ json_put_string(Buf *out, Slice contents)
 	return buf_append(out, "\"", 1);
 }
 
+/* Call this after writing a token that may have grown. */
 static Status
-put_char(Buf *out, char c)
+make_room(Normalizer *n)
 {
-	if (out->len == out->cap)
-		KV_TRY(buf_reserve(out, 1));
-	out->data[out->len++] = (uint8_t) c;
-	return ST_OK;
+	return json_reserve(n->budget, n->out, (size_t) (n->json.end - n->json.p) + WORD);
 }
 
-static Status
+static inline char
+peek(Json *j)
+{
+	return j->p < j->end && *j->p > ' ' ? *j->p : json_peek(j);
+}
+
+/* Copies the character `c` if it comes next, and returns whether it did. */
+static inline bool
+copy_if_next(Normalizer *n, char c)
+{
+	if (peek(&n->json) != c)
+		return false;
+	n->json.p++;
+	n->out->data[n->out->len++] = (uint8_t) c;
+	return true;
+}
+
+/* Copies the string that comes next if it is UTF-8 without escapes, and returns whether it did. */
+static inline bool
+copy_plain_string(Normalizer *n)
+{
+	const uint8_t *from = (const uint8_t *) n->json.p;
+	size_t left = (size_t) (n->json.end - n->json.p), len = 1;
+	uint8_t *to = n->out->data + n->out->len;
+	uint64_t bits = 0, marks = 0;
+
+	for (; marks == 0 && len + WORD <= left; len += marks == 0 ? WORD : (size_t) __builtin_ctzll(marks) / 8) {
+		uint64_t word = get_u64(from + len);
+
+		memcpy(to + len, from + len, WORD);
+		bits |= word;
+		marks = json_mark_escapes(word);
+	}
+	if (marks == 0 || from[len] != '"' || ((bits & EACH_BYTE(0x80)) != 0 && !utf8_valid(slice_of(from, len))))
+		return false;
+	to[0] = '"';
+	n->json.p += len + 1;
+	n->out->len += len + 1;
+	return true;
+}
+
+static inline Status
 take_string(Normalizer *n)
 {
-	Json *j = &n->json;
 	Slice contents;
 
-	/* Most strings are UTF-8 without escapes, and are in normal form as they are. */
-	if (json_peek(j) == '"') {
-		const char *from = j->p, *p = from + 1;
-		uint8_t bits = 0;
-
-		for (; p < j->end && !needs_escape((uint8_t) *p); p++)
-			bits |= (uint8_t) *p;
-		if (p < j->end && *p == '"' && (bits < 0x80 || utf8_valid(slice_of(from, (size_t) (p - from))))) {
-			j->p = p + 1;
-			return buf_append(n->out, from, (size_t) (j->p - from));
-		}
-	}
-	KV_TRY(json_string(j, &n->scratch, &contents));
-	return json_put_string(n->out, contents);
+	if (peek(&n->json) == '"' && copy_plain_string(n))
+		return ST_OK;
+	KV_TRY(json_string(&n->json, &n->scratch, &contents));
+	KV_TRY(json_put_string(n->out, contents));
+	return make_room(n);
 }
 
 /* ---- repeated names */
@@ -109,21 +144,36 @@ by_name_and_offset(const void *x, const void *y)
 }
 
 static int
-by_place(const void *x, const void *y)
+by_tag(const void *x, const void *y)
 {
 	const Member *a = x, *b = y;
 
-	return (a->place > b->place) - (a->place < b->place);
+	return (a->tag > b->tag) - (a->tag < b->tag);
+}
+
+/* Hashes the first and last bytes of the name that was just written. */
+static uint32_t
+tag_of(const uint8_t *name, uint32_t len)
+{
+	uint64_t ends =
+		len >= WORD ? get_u64(name) * 3 + get_u64(name + len - WORD) : get_u64(name) << (WORD - len) * 8;
+
+	return (uint32_t) (ends * UINT64_C(0x9e3779b97f4a7c15) >> 32) + len;
 }
 
 static bool
-has_equal_pair(const Member *m, size_t count)
+has_equal_tags(const Member *m, size_t count)
 {
-	for (size_t i = 1; i < count; i++)
-		for (size_t k = 0; k < i; k++)
-			if (m[i].name_len == m[k].name_len && m[i].name[1] == m[k].name[1] &&
-				name_order(m + i, m + k) == 0)
+	uint64_t seen = 0;
+
+	for (size_t i = 0; i < count; i++) {
+		uint64_t bit = UINT64_C(1) << (m[i].tag >> 26);
+
+		for (size_t k = 0; (seen & bit) != 0 && k < i; k++)
+			if (m[i].tag == m[k].tag)
 				return true;
+		seen |= bit;
+	}
 	return false;
 }
 
@@ -133,19 +183,19 @@ drop_repeated_names(Normalizer *n, Member *m, size_t count)
 {
 	size_t start = m[0].at, kept = 0;
 
+	if (count <= PAIRWISE_MAX && !has_equal_tags(m, count))
+		return ST_OK;
 	for (size_t i = 0; i < count; i++)
 		m[i].name = n->out->data + m[i].at;
-	if (count <= PAIRWISE_MAX && !has_equal_pair(m, count))
-		return ST_OK;
 	KV_TRY(json_spend(n->budget, (uint64_t) count * STEPS_PER_SORTED));
 	qsort(m, count, sizeof *m, by_name_and_offset);
 	for (size_t i = 0; i < count; i++) {
-		m[i].place = kept > 0 && name_order(m + i, m + kept - 1) == 0 ? m[--kept].place : m[i].at;
+		m[i].tag = kept > 0 && name_order(m + i, m + kept - 1) == 0 ? m[--kept].tag : m[i].at;
 		m[kept++] = m[i];
 	}
 	if (kept == count)
 		return ST_OK;
-	qsort(m, kept, sizeof *m, by_place);
+	qsort(m, kept, sizeof *m, by_tag);
 	buf_clear(&n->scratch);
 	for (size_t i = 0; i < kept; i++) {
 		KV_TRY(buf_append(&n->scratch, ",", i > 0));
@@ -166,13 +216,15 @@ take_member(Normalizer *n, int depth)
 
 	KV_TRY(take_string(n));
 	m.name_len = (uint32_t) n->out->len - m.at;
-	KV_TRY(json_want(&n->json, ':'));
-	KV_TRY(put_char(n->out, ':'));
+	m.tag = tag_of(n->out->data + m.at, m.name_len);
+	if (!copy_if_next(n, ':'))
+		return json_want(&n->json, ':');
 	KV_TRY(take_value(n, depth));
 	if (n->out->len > UINT32_MAX)
 		return status_fail(ST_VALUE_TOO_LARGE, "a JSON document cannot have 4 GB");
 	m.len = (uint32_t) n->out->len - m.at;
-	KV_TRY(json_reserve(n->budget, &n->members.buf, sizeof m));
+	if (n->members.buf.cap - n->members.buf.len < sizeof m)
+		KV_TRY(json_reserve(n->budget, &n->members.buf, PAIRWISE_MAX / 2 * sizeof m));
 	*ARRAY_END(n->members) = m;
 	n->members.buf.len += sizeof m;
 	return ST_OK;
@@ -182,29 +234,26 @@ static Status
 take_container(Normalizer *n, char open, int depth)
 {
 	size_t outer = ARRAY_COUNT(n->members);
-	bool begun = false, found;
+	char close = open == '{' ? '}' : ']';
 
 	if (depth > JSON_DEPTH_MAX)
 		return status_fail(ST_USAGE, "values are nested more than %d deep", JSON_DEPTH_MAX);
-	KV_TRY(put_char(n->out, open));
-	for (bool is_first = true;; is_first = false) {
-		KV_TRY(json_more(&n->json, open, &begun, &found));
-		if (!found)
-			break;
-		if (!is_first)
-			KV_TRY(put_char(n->out, ','));
+	(void) copy_if_next(n, open);
+	if (copy_if_next(n, close))
+		return ST_OK;
+	do
 		KV_TRY(open == '{' ? take_member(n, depth) : take_value(n, depth));
-	}
+	while (copy_if_next(n, ','));
 	if (ARRAY_COUNT(n->members) > outer + 1)
 		KV_TRY(drop_repeated_names(n, n->members.items + outer, ARRAY_COUNT(n->members) - outer));
 	n->members.buf.len = outer * sizeof(Member);
-	return put_char(n->out, open == '{' ? '}' : ']');
+	return copy_if_next(n, close) ? ST_OK : json_want(&n->json, close);
 }
 
 static Status
 take_value(Normalizer *n, int depth)
 {
-	char c = json_peek(&n->json);
+	char c = peek(&n->json);
 	Slice number;
 
 	KV_TRY(json_spend(n->budget, JSON_STEPS_PER_VALUE));
@@ -212,9 +261,10 @@ take_value(Normalizer *n, int depth)
 		return take_string(n);
 	if (c == '{' || c == '[')
 		return take_container(n, c, depth + 1);
-	if (json_take_number(&n->json, &number))
-		return json_put_number(n->out, number);
-	return json_copy_word(&n->json, n->out);
+	if (c > '9' || !json_take_number(&n->json, &number))
+		return json_copy_word(&n->json, n->out);
+	KV_TRY(json_put_number(n->out, number));
+	return make_room(n);
 }
 
 Status
@@ -227,7 +277,7 @@ json_normalize(Slice text, JsonBudget *budget, Buf *out)
 
 	if (text.len == 0)
 		return status_fail(ST_BAD_REQUEST, "invalid JSON: the text is empty");
-	st = json_reserve(n.budget, out, text.len);
+	st = make_room(&n);
 	if (st == ST_OK)
 		st = take_value(&n, 0);
 	if (st == ST_OK)

@@ -35,7 +35,8 @@ is_plainly_normal(Slice written)
 			point = i;
 	}
 	if (point == 0)
-		return integer_parse(written, &small) || integer_parse_u64(written, &large);
+		return (digits.len <= DBL_DIG && digits.data[0] != '0') || integer_parse(written, &small) ||
+			   integer_parse_u64(written, &large);
 	return digits.len <= DBL_DIG + 1 && (digits.data[digits.len - 1] != '0' || point == digits.len - 2) &&
 		   !slice_has_prefix(digits, slice_str("0.00000"));
 }

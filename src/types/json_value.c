@@ -5,6 +5,7 @@
  */
 #include "types/json_value.h"
 
+#include "json_word.h"
 #include "types/parts.h"
 
 JsonKind
@@ -40,40 +41,40 @@ json_kind_name(JsonKind kind)
 }
 
 /* Returns the offset after the string whose opening quote is at `at`. */
-static size_t
+static inline size_t
 string_end(Slice text, size_t at)
 {
-	for (;;) {
-		const uint8_t *quote = memchr(text.data + at + 1, '"', text.len - at - 1);
-		size_t backslashes = 0;
+	for (at++; at < text.len; at += 2) {
+		uint64_t marks = 0;
 
-		if (quote == nullptr)
-			return text.len;
-		at = (size_t) (quote - text.data);
-		/* The opening quote ends this loop. */
-		while (text.data[at - 1 - backslashes] == '\\')
-			backslashes++;
-		if (backslashes % 2 == 0)
+		while (at + sizeof marks <= text.len && (marks = json_mark_escapes(get_u64(text.data + at))) == 0)
+			at += sizeof marks;
+		at += marks != 0 ? (size_t) __builtin_ctzll(marks) / 8 : 0;
+		while (at < text.len && text.data[at] != '"' && text.data[at] != '\\')
+			at++;
+		if (at < text.len && text.data[at] == '"')
 			return at + 1;
 	}
+	return text.len;
 }
 
 /* Returns the length of the array or object with which `text` begins, and its depth in *deepest. */
-static size_t
+static inline size_t
 container_end(Slice text, size_t *deepest)
 {
-	size_t at = 0, depth = 0;
+	size_t at = 0, depth = 0, most = 0;
 
-	*deepest = 0;
-	do {
-		uint8_t c = text.data[at];
+	while (at < text.len) {
+		/* Square brackets and braces differ only in this bit. */
+		uint8_t c = text.data[at], bracket = c | 0x20;
 
 		at = c == '"' ? string_end(text, at) : at + 1;
-		if (c == '[' || c == '{')
-			*deepest += ++depth > *deepest;
-		else if (c == ']' || c == '}')
-			depth--;
-	} while (depth > 0 && at < text.len);
+		if (bracket == '{')
+			most += ++depth > most;
+		else if (bracket == '}' && --depth == 0)
+			break;
+	}
+	*deepest = most;
 	return at;
 }
 
