@@ -83,7 +83,8 @@ is(shown(($client->ask([qw(COMMAND INFO msetex)]))[0]) =~ s/\\r\\n(?:\$\d+\\r\\n
 	'~1 %3 flags ~2 +OW +update begin_search %2 type index spec %1 index :1 '
 		. 'find_keys %2 type keynum spec %3 keynumidx :0 firstkey :1 keystep :2 *0 ', 'a specification in RESP3');
 my @categories = @{ $client->call(qw(ACL CAT)) };
-is(scalar(grep { @{ $client->call(qw(ACL CAT), $_) } } @categories), 22, 'ACL CAT has the categories of Redis 7, and json');
+is(scalar(grep { @{ $client->call(qw(ACL CAT), $_) } } @categories), 22,
+	'ACL CAT has the categories of Redis 7, and json');
 is_deeply([ sort @{ $client->call(qw(ACL CAT transaction)) } ], [qw(discard exec kvd|once multi unwatch watch)],
 	'... and their commands');
 
