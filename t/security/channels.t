@@ -12,6 +12,7 @@ use FindBin;
 use lib "$FindBin::Bin/..";
 use Kvd::Cluster;
 use Kvd::Gateway;
+use Kvd::Http;
 use Kvd::Redis;
 use Kvd::Shards;
 use Kvd::Test;
@@ -131,6 +132,8 @@ add_users($leader);
 like(administer($leader, qw(user show added)), qr/\tapp:=rw &news:=r\t/, 'kvctl shows a grant for channels');
 like(Kvd::Redis->new($leader->port)->call(qw(ACL LIST))->[1], qr/ ~app:\* &app:\* &news:\* /,
 	'... and so does ACL LIST');
+like(Kvd::Http->new($leader->port)->ask(GET => '/v1/users')->{body},
+	qr/"channels":\[\{"prefix":"news:".*"denied":\["keys","sort"/, '... and the list of the console');
 subtest leader => \&check, $leader, $leader;
 subtest follower => \&check, $follower, $leader;
 subtest gateway => \&check, Kvd::Gateway->new('gw', $cluster)->start->wait_ready, $leader;

@@ -98,6 +98,12 @@ administer(qw(user passwd), $_, '--password-file', $file) for qw(hashed both sho
 ok(by_kvctl(hashed => $PASSWORD), 'kvctl logs in once the password itself is set');
 unlike(administer('doctor')->{out}, qr/these users have/, '... and the doctor is content');
 
+my $alone = Kvd::Test->new('alone')->init->start;
+spew($file, "user hashed on #${\ sha256_hex($PASSWORD)} $RULES\n");
+$alone->kvctl(qw(user import), $file);
+ok(logs_in(Kvd::Gateway->new('gw2', $alone)->start->wait_ready, hashed => $PASSWORD),
+	'a server without a secret takes such a password through a gateway, too');
+
 my $n = 0;
 my %SAVED = (
 	'CR LF, a mark and comments' => sub {"\xef\xbb\xbf# users\r\n\r\n  user $_[0]\ton >password $RULES \r\n"},

@@ -14,6 +14,7 @@ use lib "$FindBin::Bin/..";
 use Kvd::Damage qw(damage_text);
 use Kvd::Fixture;
 use Kvd::Gateway;
+use Kvd::Launcher;
 use Kvd::Redis;
 use Kvd::Release;
 use Kvd::Shards;
@@ -87,6 +88,24 @@ subtest 'a held node' => sub {
 	is(by_signature($link, 'boss', signature_at($node, $password)), 'complete', 'a new login works');
 	is(by_token($node->restart, token_of('boss', $of_old)), 'refused', 'a restart does not bring the old one back');
 	$node->stop;
+};
+
+subtest 'a held kvd-redis-server' => sub {
+	my $conf = test_dir() . '/redis.conf';
+	spew($conf, "user app on >pw ~app:* &app:* +\@all\n");
+	my $s = Kvd::Launcher->new("$old/kvd-redis-server", conf => $conf);
+	my $works = sub { return $s->start->ask('AUTH app pw', 'PUBLISH app:1 m', 'PUBLISH other m') };
+	$s->start->stop;
+	$s->shell('touch kvd-data/kvd.hold')->{program} = $LAUNCHER;
+	like($works->(), qr/\A\+OK\r\n:0\r\n-NOPERM/, 'takes the user lines of 0.7');
+	$s->stop;
+	$s->{program} = "$old/kvd-redis-server";
+	like($works->(), qr/\A\+OK\r\n:0\r\n-NOPERM/, '... and 0.7 still reads that user');
+	$s->stop;
+	$s->shell('rm -f kvd-data/kvd.hold')->{program} = $LAUNCHER;
+	spew($conf, "user app on >pw ~app:* &* +\@all\n");
+	is($works->(), "+OK\r\n:0\r\n:0\r\n", 'without the hold, its first start stores grants for channels');
+	$s->stop;
 };
 
 for my $first (qw(coordinator other)) {

@@ -68,21 +68,21 @@ put_grant(Buf *b, const UserGrant *g)
 }
 
 static Status
-put_grants(Buf *b, const User *u)
+put_grants(Buf *b, const char *member, const User *u, GrantKind kind)
 {
-	KV_TRY(http_json_open(b, "grants", '['));
+	KV_TRY(http_json_open(b, member, '['));
 	for (int i = 0; i < u->grants; i++)
-		if (u->grant[i].kind == GRANT_PREFIX)
+		if (u->grant[i].kind == kind)
 			KV_TRY(put_grant(b, &u->grant[i]));
 	return http_json_close(b, ']');
 }
 
 static Status
-put_groups(Buf *b, const User *u)
+put_names(Buf *b, const char *member, const User *u, GrantKind kind)
 {
-	KV_TRY(http_json_open(b, "groups", '['));
+	KV_TRY(http_json_open(b, member, '['));
 	for (int i = 0; i < u->grants; i++)
-		if (u->grant[i].kind == GRANT_GROUP)
+		if (u->grant[i].kind == kind)
 			KV_TRY(put_string(b, u->grant[i].text));
 	return http_json_close(b, ']');
 }
@@ -128,8 +128,10 @@ put_user(void *arg, const char *name, const User *u)
 	KV_TRY(http_json_text(b, "name", name));
 	KV_TRY(http_json_number(b, "passwords", true, (uint64_t) u->passwords));
 	KV_TRY(put_flags(b, u));
-	KV_TRY(put_grants(b, u));
-	KV_TRY(put_groups(b, u));
+	KV_TRY(put_grants(b, "grants", u, GRANT_PREFIX));
+	KV_TRY(put_grants(b, "channels", u, GRANT_CHANNEL));
+	KV_TRY(put_names(b, "groups", u, GRANT_GROUP));
+	KV_TRY(put_names(b, "denied", u, GRANT_DENIAL));
 	KV_TRY(put_limits(b, u));
 	return http_json_close(b, '}');
 }

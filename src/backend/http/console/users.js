@@ -27,6 +27,13 @@ function grantLine(grant) {
 		make('span', { class: 'what' }, rights));
 }
 
+/** @param {Record<string, any>} grant */
+function channelLine(grant) {
+	const prefix = escapeBytes(bytesIn(grant, 'prefix') || new Uint8Array());
+	const rights = [grant.read && 'subscribe', grant.write && 'publish'].filter(Boolean).join(' and ') || 'no access';
+	return `${prefix ? `channels that begin with ${prefix}` : 'channels'}: ${rights}`;
+}
+
 /** @param {User} user */
 function loginLines(user) {
 	const left = user.until_ms - Date.now();
@@ -47,6 +54,8 @@ function userRow(user) {
 		['admin', 'monitor', 'backup', 'script'].filter((name) => user[name]).join(', ') || false,
 		user.no_flush && 'no flush',
 		user.confined && 'confined',
+		user.denied.length > 0 && `no ${user.denied.join(', ').toUpperCase()}`,
+		...user.channels.map(channelLine),
 		...user.groups.map((/** @type {string} */ name) => `as group ${name}`)
 	]);
 	const keys = user.admin ? grantLine({ read: true, write: true }) : linesOf(user.grants.map(grantLine));

@@ -35,8 +35,15 @@ a_user_comes_back(void **state)
 	assert_int_equal(user_cluster_permissions(&back), PERM_MONITOR);
 	for (size_t n = 0; n < out.len; n++) /* whatever is missing */
 		assert_int_equal(user_decode(slice_of(out.data, n), &back), ST_CORRUPT);
-	out.data[0] = 2;
+	assert_int_equal(out.data[0], 1); /* Release 0.7 can read this user. */
+	out.data[0] = 3;
 	assert_int_equal(user_decode(slice_buf(&out), &back), ST_CORRUPT);
+	assert_int_equal(user_grant(&u, (UserGrant){ GRANT_CHANNEL, PERM_READ, slice_str("news") }), ST_OK);
+	buf_clear(&out);
+	assert_int_equal(user_encode(&u, &out), ST_OK);
+	assert_int_equal(out.data[0], 2);
+	assert_int_equal(user_decode(slice_buf(&out), &back), ST_OK);
+	assert_int_equal(back.grant[3].kind, GRANT_CHANNEL);
 	buf_free(&out);
 }
 
