@@ -105,11 +105,9 @@ compare(Search *search, FilterKind test, Slice a, Slice b, bool *holds)
 
 	if (json_is_number(kind) && json_is_number(json_kind(b))) {
 		order = json_number_cmp(a, b);
-	} else if (kind != json_kind(b)) {
-		return ST_OK;
 	} else if (test == FILTER_EQUAL) {
 		return json_equal(a, b, search->budget, holds);
-	} else if (kind == JSON_ARRAY || kind == JSON_OBJECT) {
+	} else if (kind != json_kind(b) || kind == JSON_ARRAY || kind == JSON_OBJECT) {
 		return ST_OK;
 	} else {
 		KV_TRY(kind == JSON_STRING ? decode_both(search, &a, &b) : ST_OK);

@@ -29,11 +29,12 @@ $as{boss}->call(qw(MSET app:1 v other v));
 sub sections { my ($text) = @_; return join ' ', $text =~ /^# (\w+)\r$/mg }
 
 my %info = map { $_ => $as{$_}->call('INFO') } keys %as;
-is(sections($info{mon}), 'Server Clients Memory Persistence Stats Replication CPU Errorstats Cluster Keyspace',
+is(sections($info{mon}), 'Server Clients Memory Persistence Stats Replication CPU Modules Errorstats Cluster Keyspace',
 	'a monitor gets all');
 unlike($info{$_}, qr/^db0/m, "$_ gets no number of keys") for qw(mon app);
 like($info{$_}, qr/^db0:keys=2,/m, "$_ does") for qw(boss reader);
-is(sections($info{app}), 'Server Memory Persistence Replication Cluster Keyspace', 'any user gets some sections');
+is(sections($info{app}), 'Server Memory Persistence Replication Modules Cluster Keyspace',
+	'any user gets some sections');
 like($info{app}, qr/^redis_version:.*^maxmemory_policy:noeviction.*^loading:0.*^role:master/ms,
 	'... with what libraries look for');
 unlike($info{app}, qr/used_memory/, '... and without metrics');

@@ -188,6 +188,11 @@ push @{ $redis{rw} }, 'ZADD z 1 a', 'ZINCRBY z 1 a', 'ZREM z none', 'ZPOPMIN non
 	'ZREMRANGEBYRANK z 8 9', 'ZREMRANGEBYSCORE z -2 -1', 'ZREMRANGEBYLEX z [y [z', 'ZRANGESTORE stored z 0 1',
 	(map {"$_ stored 1 z"} qw(ZUNIONSTORE ZINTERSTORE ZDIFFSTORE)), 'GEOADD g 1 1 a',
 	'GEOSEARCHSTORE stored g FROMLONLAT 1 1 BYRADIUS 1 m';
+push @{ $redis{r} }, (map {"JSON.$_ j \$"} qw(GET MGET TYPE RESP STRLEN ARRLEN OBJLEN OBJKEYS), 'DEBUG MEMORY'),
+	'JSON.ARRINDEX j $ 1';
+push @{ $redis{rw} }, (map {"JSON.$_ j \$ 1"} qw(SET MSET MERGE NUMINCRBY NUMMULTBY ARRAPPEND ARRPOP)),
+	(map {"JSON.$_ j \$ 0 1"} qw(ARRINSERT ARRTRIM)), (map {"JSON.$_ j \$.a"} qw(TOGGLE CLEAR DEL FORGET)),
+	'JSON.STRAPPEND j $ "a"';
 # Nodes alone send these, with internal keys, which have the keyspace in front.
 my @internal = ([ "KVD VERSIONS \x01k", 'r' ], [ "KVD WATCHED \x01k 0", '' ]);
 

@@ -100,8 +100,8 @@ LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
 	if (size < 3)
 		return 0;
 	change.verb = (JsonVerb) (data[0] % (JSON_TRIM + 1));
-	change.index = (int8_t) data[1];
-	change.last = (int8_t) data[2];
+	change.index = data[1] - 128;
+	change.last = data[2] - 128;
 	rest = slice_of(data + 3, size - 3);
 	text = take_line(&rest);
 	document = take_line(&rest);
@@ -134,7 +134,7 @@ fuzz_seeds(FuzzAdd add)
 	for (int i = 0; i < 4 * (JSON_TRIM + 1); i++) {
 		buf_clear(&seed);
 		FUZZ_MUST(buf_printf(
-			&seed, "%c\1\377%s\n%s\n%s", i / 4,
+			&seed, "%c\201\177%s\n%s\n%s", i / 4,
 			paths[i / 4 == JSON_SET || i / 4 == JSON_DELETE ? i % 4 + i / 4
 				  : i % 4 == 3                              ? 5
 															: 0],
