@@ -50,9 +50,10 @@ sub start
 	my ($class, %o) = @_;
 	my @arguments = ('--save', '', qw(--repl-diskless-sync-delay 0),
 		(map { ("--$_", PASSWORD) } qw(requirepass masterauth)), @{ $o{arguments} // [] });
-	my $self = bless { master => Kvd::WayBack::redis_or_skip()->start(@arguments) }, $class;
-	my $port = $self->master->{port};
-	$self->{replica} = Kvd::WayBack::redis_or_skip()->start(@arguments, qw(--replicaof 127.0.0.1), $port);
+	my $self = bless { arguments => \@arguments, map { ($_ => Kvd::WayBack::redis_or_skip()) } qw(master replica) },
+		$class;
+	my $port = $self->master->start(@arguments)->{port};
+	$self->start_replica;
 	for (1 .. $o{sentinels}) {
 		push @{ $self->{sentinels} }, $self->start_sentinel(map { 'sentinel ' . s/ / @{[ NAME ]} /r }
 			"monitor 127.0.0.1 $port 1", 'auth-pass ' . PASSWORD, 'down-after-milliseconds ' . HOUR_MS);
@@ -63,6 +64,13 @@ sub start
 		poll_until(sub { known_to($sentinel, 'num-other-sentinels') == $o{sentinels} - 1 }, PATIENCE_S, 'the others');
 	}
 	return $self->wait_replica;
+}
+
+sub start_replica
+{
+	my ($self) = @_;
+	$self->replica->start(@{ $self->{arguments} }, qw(--replicaof 127.0.0.1), $self->master->{port});
+	return $self;
 }
 
 sub master { my ($self) = @_; return $self->{master} }

@@ -107,6 +107,20 @@ $redis->fail_over;
 like(end_of($pid), qr/\A4 .*is a replica of 127.0.0.1:${\ $redis->master->{port} }.*failover.*sentinel/s,
 	"with the master's own address, it names the failover and the new master");
 
+$redis->wait_replica;
+$pid = follow($redis->url);
+my $before = write_to_master([qw(INCR n)]);
+wait_for_import();
+$redis->wait_replica->master->stop('KILL');
+poll_until(sub { slurp($said) =~ /kvctl waits for a master/ }, PATIENCE_S, sub { slurp($said) });
+$redis->fail_over;
+write_to_master([qw(INCR n)]);
+wait_for_import();
+kill 'INT', $pid;
+is(substr(end_of($pid), 0, 2) . $kvd->call(qw(GET n)), '0 ' . ($before + 1),
+	'it waits for the successor of a dead master');
+$redis->start_replica;
+
 say_why('An export');
 $redis->wait_replica;
 $kvd->ask(['FLUSHALL'], [qw(SET back 1)]);

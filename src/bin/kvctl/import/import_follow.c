@@ -238,9 +238,12 @@ try_to_continue(Follower *f)
 static Status
 reconnect(Follower *f)
 {
-	const int attempts = f->import->address.sentinels.n > 0 ? SENTINEL_RECONNECTS : RECONNECTS;
+	const bool has_sentinels = f->import->address.sentinels.n > 0;
+	const int attempts = has_sentinels ? SENTINEL_RECONNECTS : RECONNECTS;
 	Status st = try_to_continue(f);
 
+	if (has_sentinels && st != ST_OK && st != ST_SNAPSHOT_GONE && !ending)
+		import_tell(f->import, "%s; kvctl waits for a master", status_detail());
 	for (int i = 0; i < attempts && st != ST_OK && st != ST_SNAPSHOT_GONE && !ending; i++) {
 		(void) nanosleep(&(struct timespec){ .tv_sec = 1 }, NULL);
 		st = try_to_continue(f);

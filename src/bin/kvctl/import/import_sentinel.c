@@ -253,7 +253,7 @@ static Status
 greet_unknown(Source *s, RedisValue *info)
 {
 	SourceAddress *a = s->address;
-	SourcePlace place = { .port = a->port }, master;
+	SourcePlace place = { .port = a->port }, master = {};
 	char why[STATUS_DETAIL_MAX];
 	Status st = connect_and_ask(s, info), asked;
 	/* A sentinel seldom takes the master's login, and then does not even say what it is. */
@@ -279,7 +279,7 @@ Status
 sentinel_greet(Ctl *ctl, Source *s, RedisValue *info)
 {
 	SourceAddress *a = s->address;
-	SourcePlace master;
+	SourcePlace master = {};
 
 	if (a->sentinels.n == 0)
 		return greet_unknown(s, info);
@@ -297,7 +297,7 @@ sentinel_check_master(Ctl *ctl, SourceAddress *a, bool is_last)
 {
 	const uint64_t began_ms = clock_mono_ms();
 	Sentinels *all = &a->sentinels;
-	SourcePlace master;
+	SourcePlace master = {};
 	Status st;
 
 	if (all->n == 0 || (!is_last && began_ms < all->check_ms))
