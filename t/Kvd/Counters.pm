@@ -16,7 +16,8 @@ Kvd::Counters - programs whose unchanged Redis libraries number their writes, be
 The programs are F<t/programs/apps/counter.*>, with ioredis, redis-py, redis-client and go-redis. C<start> takes
 a language and its I<targets>: keys, each with the URL or the options of its connection. It returns false if the library
 is not installed. C<every> is the pause between two calls in seconds, and C<options> is a module with the library's
-timeouts. The program for go-redis takes only sentinels, and sends only INCR.
+timeouts. For ioredis and redis-py, C<from> may have the numbers that the keys have at the start. The program for
+go-redis takes only sentinels, and sends only INCR.
 
 A program increments each key in turn by INCR, a script, EXEC and a pipeline, so it knows each answer. Another
 connection waits in BRPOP. With ioredis, a key that ends in C<subscriber> is a channel of numbered messages.

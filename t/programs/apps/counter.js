@@ -17,7 +17,7 @@ const writes = [
 ];
 
 async function count(redis, key) {
-	for (let call = 0, last = 0, doubts = 0; call < 1e7; call++) {
+	for (let call = 0, last = app.from?.[key] ?? 0, doubts = 0; call < 1e7; call++) {
 		try {
 			const number = await writes[call % writes.length](redis, key);
 			if (number <= last || number > last + 1 + doubts)

@@ -39,7 +39,7 @@ WRITES = [
 
 
 def count(client, key):
-    last = doubts = 0
+    last, doubts = APP.get('from', {}).get(key, 0), 0
     for call in range(10 ** 7):
         try:
             number = WRITES[call % len(WRITES)](client, key)

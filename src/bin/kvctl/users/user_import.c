@@ -67,7 +67,8 @@ ask_server(UserImport *m, Source *s)
 	RedisValue v;
 	Slice lines;
 
-	KV_TRY(source_connect(s));
+	/* A sentinel has users of its own, which are not those of the programs. */
+	KV_TRY(sentinel_greet(m->ctl, s, &v));
 	KV_TRY(source_say(s, "ACL LIST"));
 	if (source_expect(s, &v, &lines) != ST_OK)
 		return status_prefix(ST_BAD_REQUEST,
