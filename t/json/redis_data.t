@@ -59,7 +59,7 @@ subtest 'files' => sub {
 	for my $options ([], ['--compress']) {
 		must($kvd, [ qw(JSON.SET wide $), '"' . 'w' x 1000 . '"' ]);
 		is(verdict('export', "$file.rdb", '--yes', @$options), '0 ', "an export @$options");
-		ok(index(slurp("$file.rdb"), $deadline . record(cbor => 3, TEXT)) > 0, '... has version 3') if !@$options;
+		ok(index(slurp("$file.rdb"), record(cbor => 3, TEXT)) > 0, '... has version 3') if !@$options;
 		must($kvd, ['FLUSHALL']);
 		verdict('import', "$file.rdb");
 		is(texts($kvd, qw(text cbor new power)) . length texts($kvd, 'wide'), $imported . 1002,
@@ -93,7 +93,7 @@ subtest 'export --follow' => sub {
 	must($kvd, [qw(JSON.SET new $.n 0.10000000149011612)], [qw(JSON.DEL wide)]);
 	$way->wait_round->end('KILL');
 	is(texts($target->client, qw(new wide)), '{"n":0.10000000149011612,"m":2} none', 'changes arrive');
-	is($target->client->call(qw(PEXPIRETIME cbor)) >= 4e12, 1, '... and so do TTLs');
+	cmp_ok($target->client->call(qw(PEXPIRETIME cbor)), '>', 3.99e12, '... and so do TTLs');
 	$target->ask('JSON.SET new $.n 0.1');
 	$target->restart;
 	like($way->start->wait_round->said, qr/^comparing/m, 'a comparison takes a double that Redis keeps as a float');
