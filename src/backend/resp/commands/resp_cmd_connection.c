@@ -7,6 +7,7 @@
  */
 #include "backend/identity.h"
 #include "backend/shards.h"
+#include "backend/users.h"
 #include "common/config.h"
 #include "common/integer.h"
 #include "ipc/nodestate.h"
@@ -17,6 +18,7 @@
 #include "resp_multi.h"
 #include "resp_select.h"
 #include "pubsub/resp_subscribe.h"
+#include "resp_modules.h"
 #include "resp_version.h"
 #include "syntax/resp_word.h"
 #include "storage/shard.h"
@@ -151,7 +153,8 @@ say_hello(RespClient *k, const RespRequest *r)
 		KV_TRY(resp_log_in(k, o.login[0], o.login[1], &good));
 	if (!good)
 		return ST_OK;
-	if (users_ask_login(identity()))
+	/* A gateway also takes the place of sentinels, which seldom have a password. Their clients of RESP3 begin so. */
+	if (users_ask_login(identity()) && !users_are_remote())
 		return resp_error(k, LOGIN_FIRST);
 	if (o.name != NULL)
 		KV_TRY(buf_set(&k->name, *o.name));
@@ -171,7 +174,7 @@ say_hello(RespClient *k, const RespRequest *r)
 	KV_TRY(resp_text(k, "role"));
 	KV_TRY(resp_text(k, resp_says_master(k, replstate_may_lead()) ? "master" : "replica"));
 	KV_TRY(resp_text(k, "modules"));
-	KV_TRY(resp_array(k, 0));
+	KV_TRY(resp_modules_list(k));
 	if (config.availability_zone[0] == '\0')
 		return ST_OK;
 	KV_TRY(resp_text(k, "availability_zone"));

@@ -28,6 +28,7 @@
 #define FIELD_DEADLINE_LAST ((UINT64_C(1) << 46) - 86400000)
 
 #define TOO_MANY_CLIENTS "ERR max number of clients"
+#define NEEDS_JSON "kvd has JSON documents, which need Redis 8 or a module for JSON"
 /* The smallest value that Redis allows for client-query-buffer-limit. */
 #define CLIENT_LIMIT_MIN (1u << 20)
 
@@ -45,6 +46,8 @@ static const struct {
 	{ "READONLY ", true, NULL }, /* after a failover, the address may lead to the new master */
 	{ TOO_MANY_CLIENTS, true, NULL },
 	{ "ERR Protocol error: invalid bulk length", false, "raise Redis' proto-max-bulk-len" },
+	{ "ERR unknown command 'JSON.SET'", false, NEEDS_JSON },
+	{ "ERR unknown command `JSON.SET`", false, NEEDS_JSON },
 };
 
 static Status
@@ -56,10 +59,10 @@ add_cure(Status st, const char *cure)
 	return status_fail(st, "%.*s; %s", len - (len > 0 && why[len - 1] == '.'), why, cure);
 }
 
-Status
-server_expect(Source *s, RedisValue *v, Slice *elements)
+static Status
+check_answer(const Source *s, const RedisValue *v)
 {
-	Status st = source_expect(s, v, elements);
+	Status st = source_check_answer(s, v);
 
 	if (st != ST_BAD_REQUEST)
 		return st;
@@ -74,13 +77,24 @@ server_expect(Source *s, RedisValue *v, Slice *elements)
 	return st;
 }
 
+Status
+server_expect(Source *s, RedisValue *v, Slice *elements)
+{
+	KV_TRY(source_answer(s, v, elements));
+	return check_answer(s, v);
+}
+
 /* Redis says that it has too many clients in place of its first answer, which may be that to AUTH. */
+static Status
+check_connected(Status st)
+{
+	return st == ST_BAD_REQUEST && strstr(status_detail(), TOO_MANY_CLIENTS) != NULL ? ST_BUSY : st;
+}
+
 Status
 server_connect(Source *s)
 {
-	Status st = source_connect(s);
-
-	return st == ST_BAD_REQUEST && strstr(status_detail(), TOO_MANY_CLIENTS) != NULL ? ST_BUSY : st;
+	return check_connected(source_connect(s));
 }
 
 static bool
@@ -191,32 +205,6 @@ server_write(Export *e, Slice key, const Slice *word, size_t n)
 	return expect_answer(e, key);
 }
 
-Slice
-info_text(Slice info, const char *name)
-{
-	Slice wanted = slice_str(name);
-
-	for (size_t i = 0; i < info.len; i++) {
-		Slice line = slice_of(info.data + i + 1, info.len - i - 1);
-		size_t end = wanted.len;
-
-		if (info.data[i] != '\n' || !slice_has_prefix(line, wanted))
-			continue;
-		while (end < line.len && line.data[end] != '\r')
-			end++;
-		return slice_of(line.data + wanted.len, end - wanted.len);
-	}
-	return slice_of(NULL, 0);
-}
-
-uint64_t
-info_number(Slice info, const char *name)
-{
-	uint64_t n;
-
-	return integer_parse_u64(info_text(info, name), &n) ? n : 0;
-}
-
 static bool
 info_has_config_file(Slice info)
 {
@@ -246,9 +234,8 @@ open_server(Export *e, const char *name)
 	/* The name is already in e->address. */
 	(void) name;
 	e->incomplete.entry_size = sizeof(Slice);
-	KV_TRY(server_connect(&e->server));
-	KV_TRY(source_say(&e->server, "INFO"));
-	KV_TRY(server_expect(&e->server, &info, NULL));
+	KV_TRY(check_connected(sentinel_greet(e->ctl, &e->server, &info)));
+	KV_TRY(check_answer(&e->server, &info));
 	e->target_is_kvd = info_text(info.text, "kvd_version:").len > 0;
 	/* Only kvd-redis-server has this field. It is a single node, so --follow sees all of its writes. */
 	if (e->target_is_kvd && (e->follow == NULL || !info_has_config_file(info.text)))
@@ -256,16 +243,13 @@ open_server(Export *e, const char *name)
 	if (slice_has_prefix(info_text(info.text, "cluster_enabled:"), slice_str("1")))
 		return status_fail(ST_USAGE, "the target is a node of a Redis Cluster: export to a single Redis, and "
 									 "move its keys with redis-cli --cluster import");
-	if (slice_eq(info_text(info.text, "redis_mode:"), slice_str("sentinel")) ||
-		slice_eq(info_text(info.text, "server_mode:"), slice_str("sentinel")))
-		return status_fail(ST_BAD_REQUEST, "%s is a Sentinel: name the master that it watches",
-						   e->address.shown);
 	/*
 	 * A replica is refused even if it accepts writes. It would drop them at its next full copy, and its counters
 	 * include the writes of its master.
 	 */
 	if (e->follow != NULL && slice_eq(info_text(info.text, "role:"), slice_str("slave")))
-		return status_fail(ST_BAD_REQUEST, "Redis at %s is a replica: name its master", e->address.shown);
+		return status_fail(ST_BAD_REQUEST, "Redis at %s is a replica: name its master, or a sentinel",
+						   e->address.shown);
 	e->for_valkey = info_text(info.text, "valkey_version:").len > 0;
 	e->evicted = info_number(info.text, "evicted_keys:");
 	e->writer.has_short_sizes = has_short_sizes(e, info.text);
@@ -350,11 +334,32 @@ try_deadlines(Export *e)
 	return st == ST_BAD_REQUEST ? name_key(e->key.name, server_explain_deadlines(v.text)) : st;
 }
 
+/*
+ * Tests whether Redis has JSON.SET, before the key is deleted there. Without arguments, the command fails in any case.
+ * A transaction needs no test, because an unknown command makes Redis refuse all of it.
+ */
+static Status
+try_documents(Export *e)
+{
+	RedisValue v;
+	Status st;
+
+	if (e->takes_documents || e->in_transaction || e->target_is_kvd)
+		return ST_OK;
+	KV_TRY(server_settle(e));
+	KV_TRY(source_say(&e->server, "JSON.SET"));
+	st = server_expect(&e->server, &v, NULL);
+	e->takes_documents = st == ST_BAD_REQUEST && !slice_has_prefix(v.text, slice_str("ERR unknown command"));
+	return e->takes_documents || st == ST_OK ? ST_OK : name_key(e->key.name, st);
+}
+
 static Status
 begin_key(Export *e)
 {
 	const Slice word[] = { slice_str("UNLINK"), e->key.name };
 
+	if (e->key.type == TYPE_JSON)
+		KV_TRY(try_documents(e));
 	if (e->key.type == TYPE_NONE)
 		return ST_OK;
 	buf_clear(&e->writer.out);
@@ -381,9 +386,11 @@ expire_key(Export *e)
 static Status
 add_elements(Export *e)
 {
-	static const char *const commands[] = {
-		[TYPE_HASH] = "HSET", [TYPE_LIST] = "RPUSH", [TYPE_SET] = "SADD", [TYPE_ZSET] = "ZADD"
-	};
+	static const char *const commands[] = { [TYPE_HASH] = "HSET",
+											[TYPE_LIST] = "RPUSH",
+											[TYPE_SET] = "SADD",
+											[TYPE_ZSET] = "ZADD",
+											[TYPE_JSON] = "JSON.SET" };
 	Buf *out = &e->server.out;
 
 	if (e->n_words == 0)
@@ -441,6 +448,8 @@ add_item(Export *e, const Item *item)
 																	 "512 MB: export to a file"));
 	if (e->key.type == TYPE_STREAM)
 		return rdb_write_item(&e->writer, item);
+	if (e->key.type == TYPE_JSON)
+		KV_TRY(add_word(e, slice_str(".")));
 	if (item->kind == ITEM_SCORED)
 		KV_TRY(add_word(e, item_score_text(item->score, room)));
 	KV_TRY(add_word(e, item->member));
@@ -526,6 +535,8 @@ close_server(Export *e, Status st)
 	if (st == ST_OK)
 		st = server_settle(e);
 	if (st == ST_OK)
+		st = sentinel_check_master(e->ctl, &e->address, true);
+	if (st == ST_OK)
 		st = check_evictions(e);
 	else if (e->has_sent)
 		st = remove_incomplete(e, st);
@@ -544,7 +555,7 @@ server_forget(Export *e)
 	buf_free(&e->queued);
 	e->n_words = e->n_queued = e->writes = e->sent_writes = 0;
 	e->selected = 0;
-	e->in_transaction = e->out_of_step = e->takes_deadlines = false;
+	e->in_transaction = e->out_of_step = e->takes_deadlines = e->takes_documents = false;
 }
 
 Status
