@@ -98,6 +98,14 @@ administer(qw(user passwd), $_, '--password-file', $file) for qw(hashed both sho
 ok(by_kvctl(hashed => $PASSWORD), 'kvctl logs in once the password itself is set');
 unlike(administer('doctor')->{out}, qr/these users have/, '... and the doctor is content');
 
+my $long = 'more-than-one-block-of-HMAC' x 3;
+import_text("user long on >$long $RULES\n");
+ok(logs_in($leader, long => $long), 'a long password logs in');
+ok(!logs_in($leader, long => sha256($long)), '... and its hash does not');
+administer(qw(user grant long --backup));
+like(import_text("user long on >$long $RULES\n")->{err}, qr/long: left out: .*other permissions/,
+	'a user that may make backups is not the user of its line');
+
 my $alone = Kvd::Test->new('alone')->init->start;
 spew($file, "user hashed on #${\ sha256_hex($PASSWORD)} $RULES\n");
 $alone->kvctl(qw(user import), $file);

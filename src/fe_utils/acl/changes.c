@@ -10,6 +10,8 @@
 #include "common/slice_take.h"
 #include "port/proc.h"
 
+#define HMAC_BLOCK_BYTES 64
+
 void
 acl_changes_free(AclChanges *c)
 {
@@ -37,12 +39,15 @@ add_change(AclChanges *c, const char *word, Slice value, const char *ending)
 
 /* ---- passwords */
 
-/* Both passwords of a user are stored in the same way, so one hash decides for the other password, too. */
+/*
+ * Both passwords of a user are stored in the same way, so one hash decides for the other password, too. HMAC replaces a
+ * key of more than one block by its SHA-256. So the verifier of such a long text would accept Redis' hash as a password.
+ */
 static bool
 is_hashed(const AclUser *u)
 {
 	for (int i = 0; i < u->passwords; i++)
-		if (u->password[i].text.data == nullptr)
+		if (u->password[i].text.data == nullptr || u->password[i].text.len > HMAC_BLOCK_BYTES)
 			return true;
 	return false;
 }
@@ -92,7 +97,8 @@ static const struct {
 } properties[] = {
 	{ "grant", "revoke", true },    { "channel", "revoke_channel", true }, { "deny", "allow", false },
 	{ "admin", nullptr, false },    { "monitor", nullptr, false },         { "script", nullptr, false },
-	{ "no_flush", nullptr, false }, { "disabled", nullptr, false },
+	{ "no_flush", nullptr, false }, { "disabled", nullptr, false },        { "backup", nullptr, false },
+	{ "group", "leave", false },
 };
 
 static Status

@@ -206,7 +206,7 @@ take_commands(Reading *r, Slice rule)
 			is_known = true;
 		}
 	if (is_all || acl_list_has("select", name))
-		r->rules.limits_databases = !is_all && !allows;
+		r->rules.limits_databases = false;
 	else if (name.len > 7 && acl_list_has("select|", slice_of(name.data, 7)))
 		r->rules.limits_databases = true;
 	else if (is_category && !is_known && !acl_is_foreign_category(name))

@@ -292,6 +292,15 @@ make_program(Translation *t)
 	return tell_differences(t);
 }
 
+static bool
+may_select_any(const Translation *t)
+{
+	for (size_t i = 0; i < t->commands; i++)
+		if (slice_eq(t->command[i].name, slice_str("select")))
+			return t->rules->allows[i] && !t->rules->limits_databases;
+	return false;
+}
+
 Status
 acl_choose_rights(const AclRules *r, AclUser *u)
 {
@@ -306,12 +315,13 @@ acl_choose_rights(const AclRules *r, AclUser *u)
 			!r->allows[i] && (c->need == NEED_MONITOR || c->need == NEED_ADMIN || is_in_redis(&t, c));
 	}
 	u->gets_common_commands = t.denies[NEED_NOTHING];
-	if (r->limits_databases)
-		KV_TRY(buf_printf(&u->more, "it could use its keys in all databases\n"));
 	if (r->unknown.len > 0)
 		KV_TRY(buf_printf(&u->more, "these rules name no known command, and so would deny nothing:%.*s\n",
 						  (int) r->unknown.len, (const char *) r->unknown.data));
-	return is_admin(&t) ? make_admin(&t) : make_program(&t);
+	KV_TRY(is_admin(&t) ? make_admin(&t) : make_program(&t));
+	if (may_select_any(&t) || !(t.gets[NEED_READ] || acl_is_admin(u)))
+		return ST_OK;
+	return buf_printf(&u->more, "it could use its keys in all databases, as if its line had +select\n");
 }
 
 bool

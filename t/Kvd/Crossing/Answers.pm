@@ -29,6 +29,8 @@ sub turned_away
 		push @turned, $allowed{$kind}
 			|| $visit->{outcomes}[$i]{raw} =~ /\A-ERR the last SELECT was refused/ # the other server may not get that
 			|| ($way->{gateway} && $visit->{outcomes}[$i]{raw} =~ /\A-ERR (?:this is )?a gateway\b/)
+			|| ($way->{gateway} && $request->{name} eq 'hello' && $kind eq 'ok' && !$step->{identity}{user}
+				&& !$request->{logs_in}) # a gateway takes the place of sentinels, which have no password
 			|| ($way->{gateway} && $step->{identity}{password_ends}
 				&& $visit->{outcomes}[$i]{raw} =~ /\A-.*(?:was not done|nothing was done)/)
 			|| ($kind eq 'elsewhere' && $request->{any_node})
