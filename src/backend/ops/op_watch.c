@@ -352,7 +352,7 @@ keep_channels(void *watch, Slice prefix, unsigned granted)
 	if ((granted & PERM_READ) == 0)
 		return ST_OK;
 	KV_TRY(slice_prefix_end(prefix, &w->to, &unbounded));
-	KV_TRY(keep_span(w, prefix, unbounded ? slice_of(NULL, 0) : slice_buf(&w->to), NULL));
+	KV_TRY(keep_span(w, prefix, unbounded ? slice_str("") : slice_buf(&w->to), NULL));
 	ARRAY_END(w->spans)[-1].of_channels = true;
 	return ST_OK;
 }
