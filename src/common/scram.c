@@ -83,7 +83,8 @@ scram_verifier_text(uint32_t rounds, const uint8_t salt[SCRAM_SALT], const Scram
 	size_t n = (size_t) snprintf(out, SCRAM_VERIFIER_TEXT, "%u,", (unsigned) rounds);
 
 	for (size_t i = 0; i < SCRAM_SALT + sizeof *keys; i++, n += 2)
-		(void) snprintf(out + n, SCRAM_VERIFIER_TEXT - n, "%02x", i < SCRAM_SALT ? salt[i] : bytes[i - SCRAM_SALT]);
+		(void) snprintf(out + n, SCRAM_VERIFIER_TEXT - n, "%02x",
+						i < SCRAM_SALT ? salt[i] : bytes[i - SCRAM_SALT]);
 }
 
 void

@@ -59,7 +59,8 @@ grants_start(const Grants *g, const GrantRange *r)
 /* Returns the prefix of the grant that decides for the range. REQUIRES that a grant covers the range. */
 Slice grants_prefix(const Grants *g, const GrantRange *r);
 /* Visits the prefixes of the grants, in order. The first failure of `visit` ends the walk, and is returned. */
-KV_CHECK Status grants_each(const Grants *g, Status (*visit)(void *arg, Slice prefix, unsigned granted), void *arg);
+KV_CHECK Status grants_each(const Grants *g, Status (*visit)(void *arg, Slice prefix, unsigned granted),
+							void *arg);
 /* Returns the range that contains this key, or NULL if there are no grants. */
 const GrantRange *grants_find(const Grants *g, Slice key);
 /*

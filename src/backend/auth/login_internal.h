@@ -44,7 +44,8 @@ bool login_record_failure(uint64_t credentials);
 void signature_make(const char *user, const UserLogin *u, int which, const uint8_t client_key[SHA256_SIZE],
 					uint8_t out[SHA256_SIZE]);
 /* Was the signature made for `user` from the password of u->keys[which]? */
-bool signature_is_valid(const char *user, const UserLogin *u, int which, const uint8_t signature[SHA256_SIZE]);
+bool signature_is_valid(const char *user, const UserLogin *u, int which,
+						const uint8_t signature[SHA256_SIZE]);
 /* Splits a signed token. Returns false if it is malformed. */
 bool signature_read_token(Slice token, char user[USER_NAME_MAX + 1], uint8_t signature[SHA256_SIZE]);
 

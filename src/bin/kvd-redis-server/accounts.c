@@ -102,7 +102,8 @@ send_user(kv_client *c, const char *name, const AclUser *u, const char *shown, A
 	if (st == ST_OK && ARRAY_COUNT(changes.texts) > 0)
 		st = ask(c, exists ? KV_USER_CHANGE : KV_USER_ADD, name, &changes.texts, NULL);
 	if (st == ST_OK && exists && ARRAY_COUNT(changes.texts) > 0)
-		log_line("the user %s differed from the directives, and now has their passwords and permissions", name);
+		log_line("the user %s differed from the directives, and now has their passwords and permissions",
+				 name);
 	acl_changes_free(&changes);
 	return st;
 }
@@ -157,7 +158,9 @@ set_mode(kv_client *c, const char *mode)
 	const char *shown;
 
 	KV_TRY(ask(c, KV_USER_MODE, NULL, NULL, &shown));
-	return strstr(shown, mode) != NULL ? ST_OK : (Status) kv_user(c, KV_USER_MODE, NULL, &change, 1, TIMEOUT_MS, NULL);
+	return strstr(shown, mode) != NULL
+			   ? ST_OK
+			   : (Status) kv_user(c, KV_USER_MODE, NULL, &change, 1, TIMEOUT_MS, NULL);
 }
 
 static bool

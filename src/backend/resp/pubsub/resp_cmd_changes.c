@@ -184,8 +184,8 @@ has_only_closed_channels(const RespChanges *c, const Event *e)
 	Buf channel = { 0 };
 	Status st;
 
-	if (!permissions_have_channels() || (c->scope.wants & WANTS_INVALIDATIONS) != 0 || e->space == CHANNEL_PLAIN ||
-		e->space == CHANNEL_SHARD)
+	if (!permissions_have_channels() || (c->scope.wants & WANTS_INVALIDATIONS) != 0 ||
+		e->space == CHANNEL_PLAIN || e->space == CHANNEL_SHARD)
 		return false;
 	st = resp_keyspace_notify(e, config.notify_keyspace_events, &channel, look_for_open_channel, NULL);
 	buf_free(&channel);

@@ -36,7 +36,8 @@ may_read_range(void *arg, const FeedRange *r)
 	(void) arg;
 	if (r->single)
 		return permissions_channel(r->start, PERM_READ);
-	return permissions_channel_range(&(KeyRange){ .start = r->start, .end = r->end, .unbounded = r->unbounded });
+	return permissions_channel_range(
+		&(KeyRange){ .start = r->start, .end = r->end, .unbounded = r->unbounded });
 }
 
 /* The same for a range of channels whose messages are checked by their keys. */
@@ -91,7 +92,8 @@ resp_may_subscribe(SubscriptionKind kind, Slice name, bool as_sentinel)
 	st = prefix_of(kind, name, &prefix, &whole);
 	if (st == ST_OK)
 		st = resp_visit_prefix(CHANNEL_PLAIN, slice_buf(&prefix), whole,
-							   is_about_keys(kind, slice_buf(&prefix)) ? may_hear_range : may_read_range, NULL);
+							   is_about_keys(kind, slice_buf(&prefix)) ? may_hear_range : may_read_range,
+							   NULL);
 	buf_free(&prefix);
 	return st;
 }

@@ -39,7 +39,8 @@ static const Unused of_commands[] = {
 	{ "user", "add grant revoke set passwd password",
 	  "--accept-more --dry-run --source-ca --source-cert --source-key", "; user import has it" },
 	{ "user", "import",
-	  "--grant --group --from --admin --monitor --backup --valid --password-file --no-password --add --drop-old "
+	  "--grant --group --from --admin --monitor --backup --valid --password-file --no-password --add "
+	  "--drop-old "
 	  "--disable --enable --tls-only --certificate --connections --script --no-flush --confined --deny",
 	  "; use user set after the import" },
 };

@@ -448,7 +448,8 @@ users_each(Ctl *ctl, void (*each)(void *arg, const char *name), void *arg)
 /* ---- user --------------------------------------------------------------------- */
 
 typedef enum UserAction { LIST, SHOW, ADD, GRANT, REVOKE, SET, PASSWD, DEL, IMPORT, ACTIONS } UserAction;
-static const char *const actions[] = { "list", "show", "add", "grant", "revoke", "set", "passwd", "del", "import" };
+static const char *const actions[] = { "list", "show",   "add", "grant", "revoke",
+									   "set",  "passwd", "del", "import" };
 /* Other names for the actions, which users of other programs may type. */
 static const struct {
 	const char *word;
@@ -563,8 +564,9 @@ run_user(Ctl *ctl, const Args *a)
 		if (strcmp(also[i].word, a->positional[0].data) == 0)
 			action = also[i].is;
 	if (action == ACTIONS)
-		return ctl_usage(ctl, "unknown action \"%s\"; use list, show, add, grant, revoke, set, passwd, del or import",
-						 (const char *) a->positional[0].data);
+		return ctl_usage(
+			ctl, "unknown action \"%s\"; use list, show, add, grant, revoke, set, passwd, del or import",
+			(const char *) a->positional[0].data);
 	if (action == IMPORT)
 		return import_users(ctl, a);
 	if (action == LIST ? a->n > 1 : a->n < 2 && action != SHOW && action != PASSWD)
