@@ -105,6 +105,11 @@ ok(!logs_in($leader, long => sha256($long)), '... and its hash does not');
 administer(qw(user grant long --backup));
 like(import_text("user long on >$long $RULES\n")->{err}, qr/long: left out: .*other permissions/,
 	'a user that may make backups is not the user of its line');
+administer(qw(user add boss --admin));
+like(import_text("user boss on #${\ sha256_hex($PASSWORD)} ~* &* +\@all\n")->{err}, qr/boss: left out: .*password/,
+	"a user of kvd's own does not pass for the one of Redis");
+like(import_text("user staging on >password ~* &* db=1 +\@all -\@admin\n")->{err}, qr/staging: more .*all databases/,
+	"a user with one of Valkey's databases needs the word");
 
 my $alone = Kvd::Test->new('alone')->init->start;
 spew($file, "user hashed on #${\ sha256_hex($PASSWORD)} $RULES\n");

@@ -58,8 +58,8 @@ typedef struct AclRules {
 	AclPatterns keys, channels;
 	/* The indexes are those of acl_commands(). */
 	bool allows[ACL_COMMANDS_MAX];
-	/* A rule such as +select|1 or db=1 keeps the user out of some databases. */
-	bool limits_databases;
+	/* A rule such as -select|1, or one such as Valkey's db=1, keeps the user out of some databases. */
+	bool limits_select, limits_databases;
 	/* The rules that deny an unknown command, each after a space. */
 	Buf unknown;
 } AclRules;

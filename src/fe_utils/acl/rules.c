@@ -206,9 +206,9 @@ take_commands(Reading *r, Slice rule)
 			is_known = true;
 		}
 	if (is_all || acl_list_has("select", name))
-		r->rules.limits_databases = false;
+		r->rules.limits_select = false;
 	else if (name.len > 7 && acl_list_has("select|", slice_of(name.data, 7)))
-		r->rules.limits_databases = true;
+		r->rules.limits_select = true;
 	else if (is_category && !is_known && !acl_is_foreign_category(name))
 		acl_object(r->user, "Redis has no category @%.*s", (int) name.len, (const char *) name.data);
 	else if (!is_category && !is_known && !allows && !is_beside_table(name))
@@ -223,6 +223,7 @@ reset(Reading *r)
 {
 	r->user->is_on = r->user->needs_no_password = false;
 	r->user->passwords = 0;
+	r->rules.limits_databases = false;
 	buf_clear(&r->rules.keys.buf);
 	buf_clear(&r->rules.channels.buf);
 	KV_TRY(take_commands(r, slice_str("-@all")));
@@ -250,9 +251,9 @@ take_word(Reading *r, Slice rule)
 		u->passwords = 0;
 	} else if (acl_list_has("resetkeys resetchannels", rule)) {
 		buf_clear(acl_list_has("resetkeys", rule) ? &r->rules.keys.buf : &r->rules.channels.buf);
-	} else if (acl_list_has("resetdbs", rule) || slice_has_prefix(rule, slice_str("db="))) {
-		r->rules.limits_databases = true;
-	} else if (!acl_list_has("sanitize-payload skip-sanitize-payload clearselectors alldbs", rule)) {
+	} else if (acl_list_has("resetdbs alldbs", rule) || slice_has_prefix(rule, slice_str("db="))) {
+		r->rules.limits_databases = !acl_list_has("alldbs", rule);
+	} else if (!acl_list_has("sanitize-payload skip-sanitize-payload clearselectors", rule)) {
 		acl_object(u, "it has a word that is no rule of Redis");
 	}
 	return ST_OK;

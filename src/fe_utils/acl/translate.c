@@ -297,7 +297,7 @@ may_select_any(const Translation *t)
 {
 	for (size_t i = 0; i < t->commands; i++)
 		if (slice_eq(t->command[i].name, slice_str("select")))
-			return t->rules->allows[i] && !t->rules->limits_databases;
+			return t->rules->allows[i] && !t->rules->limits_select && !t->rules->limits_databases;
 	return false;
 }
 
@@ -321,7 +321,7 @@ acl_choose_rights(const AclRules *r, AclUser *u)
 	KV_TRY(is_admin(&t) ? make_admin(&t) : make_program(&t));
 	if (may_select_any(&t) || !(t.gets[NEED_READ] || acl_is_admin(u)))
 		return ST_OK;
-	return buf_printf(&u->more, "it could use its keys in all databases, as if its line had +select\n");
+	return buf_printf(&u->more, "it could use its keys in all databases, but its line may not select each\n");
 }
 
 bool

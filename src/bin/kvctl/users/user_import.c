@@ -214,6 +214,26 @@ add_user(UserImport *m, const AclUser *u, const char *name, AclChanges *c)
 	return st == ST_OK ? st : status_prefix(st, "cannot add the user %s", name);
 }
 
+/*
+ * No stored password can be read back. Only an import stores one by Redis' hash, so any other may be kvd's own, such as
+ * that of the set-up's admin. If the line has the text, it may also be from an earlier import.
+ */
+static Status
+compare_passwords(UserImport *m, const AclUser *u, Slice shown, const char **result)
+{
+	static const char why[] =
+		"kvd has this user already, but its password may not be the one of Redis. If its "
+		"programs cannot log in, run kvctl user passwd NAME --add --password-file FILE";
+	bool is_from_redis = u->passwords == 0;
+
+	while (shown.len > 0)
+		is_from_redis |= slice_has_suffix(slice_take_until(&shown, '\n'), slice_str("\thashed\tyes"));
+	if (is_from_redis)
+		return ST_OK;
+	return u->password[0].text.data == nullptr ? leave_out(m, u, why, result)
+											   : tell(m, u, "", slice_str(why));
+}
+
 static Status
 store_user(UserImport *m, const AclUser *u, const char **result)
 {
@@ -236,6 +256,8 @@ store_user(UserImport *m, const AclUser *u, const char **result)
 			m, u,
 			"kvd has a user of this name with other permissions. To replace it, run kvctl user del first",
 			result);
+	else if (st == ST_OK)
+		st = compare_passwords(m, u, slice_of(shown.data, shown.len), result);
 	acl_changes_free(&c);
 	kv_value_free(&shown);
 	return st;
