@@ -116,6 +116,8 @@ report(Follower *f)
 	if (st != ST_OK)
 		/* After BUSY, the next report asks again. */
 		return st == ST_BUSY ? ST_OK : st;
+	/* A master that has stalled may have been replaced meanwhile. Its next writes would then be lost in Redis. */
+	KV_TRY(sentinel_check_master(m->ctl, &m->address, false));
 	f->lag = there > m->offset ? there - m->offset : 0;
 	if (signalled)
 		f->until = there + 1;

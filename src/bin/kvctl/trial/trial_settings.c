@@ -176,7 +176,8 @@ check_modules(Trial *t)
 	KV_TRY(trial_ask(t, "MODULE LIST", "settings", "the modules", &v, &modules));
 	while (v.kind == REDIS_ARRAY && redis_take_whole(&modules, &module) == ST_OK)
 		others += !word_is(source_field(module, "name"), "rejson") &&
-				  !word_is(source_field(module, "name"), "json");
+				  !word_is(source_field(module, "name"), "json") &&
+				  !word_is(source_field(module, "name"), "lua");
 	if (others > 0)
 		trial_add(t, SEVERITY_ADVICE, "settings", NULL,
 				  t->for_launcher ? "If loadmodule names one: " ADVICE_MODULES
