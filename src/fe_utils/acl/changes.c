@@ -41,7 +41,7 @@ add_change(AclChanges *c, const char *word, Slice value, const char *ending)
 
 /*
  * Both passwords of a user are stored in the same way, so one hash decides for the other password, too. HMAC replaces a
- * key of more than one block by its SHA-256. So the verifier of such a long text would accept Redis' hash as a password.
+ * key of more than one block by its SHA-256. So the verifier of a long text would accept Redis' hash as a password.
  */
 static bool
 is_hashed(const AclUser *u)
