@@ -99,7 +99,7 @@ END
 	$s->restart('--requirepass', PASSWORD) for 1 .. 2;
 	spew($stop, '');
 	Kvd::Test::wait_for($pid, 120);
-	like(slurp($out), qr/^errors: \[\]/m, 'ioredis with a password gets no error from the starts after a crash and stops');
+	like(slurp($out), qr/^errors: \[\]/m, 'ioredis with a password gets no error from a starting server');
 	$s->stop;
 }
 
