@@ -77,6 +77,24 @@ sub send_to_all
 	return;
 }
 
+sub closed_clients { return scalar(() = slurp(test_dir() . '/gw.log') =~ /that reads no answer/g) }
+
+# Asks until so many of the clients are closed. On a stalled machine, the first requests may end with short errors.
+sub ask_without_reading
+{
+	my ($closed, @deaf) = @_;
+	my ($enough, $asked) = (closed_clients() + $closed, 0);
+	local $SIG{PIPE} = 'IGNORE';
+	poll_until(sub {
+		if (time >= $asked + 15) {
+			syswrite $_->socket, Kvd::Redis::encoded(qw(GET large)) x 4 for @deaf;
+			$asked = time;
+		}
+		return closed_clients() >= $enough;
+	}, 120, 'the gateway to close clients');
+	return;
+}
+
 my $text = join '', map { sprintf '%15d,', $_ } 1 .. MB / 4;
 
 stays_within_limit 'a message of 1 MB for many subscribers' => sub {
@@ -100,10 +118,7 @@ stays_within_limit 'many GETs of 900 kB' => sub {
 stays_within_limit 'large answers for clients that do not read' => sub {
 	my ($reader, @deaf) = @_;
 	$direct->call(SET => 'large', $text);
-	my $closed = sub { scalar(() = slurp(test_dir() . '/gw.log') =~ /that reads no answer/g) };
-	my $before = $closed->();
-	send_to_all(Kvd::Redis::encoded(qw(GET large)) x 4, @deaf[ 0 .. 99 ]);
-	poll_until(sub { $closed->() >= $before + 20 }, 120, 'the gateway to close them');
+	ask_without_reading(20, @deaf[ 0 .. 99 ]);
 	is($reader->call(qw(STRLEN large)), length $text, 'another client is served');
 };
 
@@ -111,12 +126,9 @@ stays_within_limit 'the unread answers of another user' => sub {
 	my ($slow, @deaf) = @_;
 	$node->kvctl(qw(user add slow --admin));
 	is($slow->call(AUTH => slow => $node->kvctl(qw(user passwd slow))->{out} =~ s/\s//gr), 'OK', 'a user logs in');
-	my $closed = sub { scalar(() = slurp(test_dir() . '/gw.log') =~ /that reads no answer/g) };
-	my $before = $closed->();
 	send_to_all(Kvd::Redis::encoded(qw(GET large)) x 3, $slow);
 	IO::Select->new($slow->socket)->can_read(120);
-	send_to_all(Kvd::Redis::encoded(qw(GET large)) x 4, @deaf[ 0 .. 99 ]);
-	poll_until(sub { $closed->() >= $before + 10 }, 120, 'the gateway to close connections');
+	ask_without_reading(10, @deaf[ 0 .. 99 ]);
 	close $_->socket for @deaf;
 	is(count_answers(join('', ('$' . length($text) . "\r\n$text\r\n") x 3), $slow), 1, 'do not close its slow reader');
 };
