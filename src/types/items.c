@@ -12,12 +12,9 @@
 
 #define STEP_ELEMENTS 256
 
-static const ItemKind element_kinds[] = { [TYPE_HASH] = ITEM_FIELD,
-										  [TYPE_LIST] = ITEM_MEMBER,
-										  [TYPE_SET] = ITEM_MEMBER,
-										  [TYPE_ZSET] = ITEM_SCORED,
-										  [TYPE_STREAM] = ITEM_ENTRY,
-										  [TYPE_JSON] = ITEM_MEMBER };
+static const ItemKind element_kinds[] = { [TYPE_HASH] = ITEM_FIELD,   [TYPE_LIST] = ITEM_MEMBER,
+										  [TYPE_SET] = ITEM_MEMBER,   [TYPE_ZSET] = ITEM_SCORED,
+										  [TYPE_STREAM] = ITEM_ENTRY, [TYPE_JSON] = ITEM_MEMBER };
 
 /* ---- reading */
 

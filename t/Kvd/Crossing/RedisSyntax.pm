@@ -61,6 +61,7 @@ my @VALUES = (
 	[ 'bitfield value', \&small ],
 	[ 'client|setinfo value', sub {'crossing'} ],
 	[ 'config|set value', sub {0} ],
+	[ 'config|get parameter', sub {'tcp-keepalive'} ], # not every user may read this one
 	[ qr/\A(?:value|arg|message|field|member|element)\z/, sub { $_[0]{value}->() } ],
 	[ qr/\A(?:start|end|increment|decrement|min-match-len)\z/, \&small ],
 	[ 'offset', sub { pick(0, 1, 7, 30, 200) } ],
