@@ -60,7 +60,7 @@ for my $program ($LAUNCHER, $real[0] // ()) {
 		$program ne $LAUNCHER ? () : ([ "include $conf", qr/include each other/ ], [ 'databases 0', qr/from 1/ ],
 			[ 'rename-command FLUSHALL', qr/its new name/ ],
 			map { [ $_, qr/not supported\. \w+/ ] } "replicaof 127.0.0.1 $s->{port}", 'cluster-enabled yes',
-			'loadmodule x.so', 'user default on >secret ~a*b +@read', "tls-ciphers X\ntls-port 1")
+			'loadmodule x.so', 'user default on >secret ~a*b +@read +select', "tls-ciphers X\ntls-port 1")
 	) {
 		my ($line, $cause) = @$_;
 		spew($conf, "# first\n$line\n");

@@ -115,7 +115,8 @@ compare("user app on >pw %R~app:* ~app:x:* &app:* +\@all -\@admin",
 	[ 'AUTH app pw', grep { ref || !/PUBLISH app:1/ } @PROBES ]);
 compare("user app on >pw ~app:* &* +\@all -\@dangerous", [ 'AUTH app pw', @PROBES, 'KEYS app:*', 'FLUSHALL' ]);
 my $acl = test_dir() . '/users.acl';
-spew($acl, "user default on #${\ sha256_hex('one')} $ALL\nuser app on #${\ sha256_hex('pw')} ~app:* +\@read\n");
+spew($acl, "user default on #${\ sha256_hex('one')} $ALL\n"
+	. "user app on #${\ sha256_hex('pw')} ~app:* +\@read +select\n");
 compare("aclfile $acl", [ 'GET k', 'AUTH one', @PROBES ], [ 'AUTH app pw', grep { !ref } @PROBES ],
 	[ 'AUTH ' . sha256_hex('one') ]);
 $kvd->start;
@@ -131,7 +132,7 @@ $kvd->stop;
 for (
 	[ 'app on >secret ~a*b &* +@all', qr/all keys that begin with a, .*KVD_REDIS_ACCEPT_MORE=app/ ],
 	[ 'app on >secret %W~app:* &app:* +@all', qr/could read all keys/ ],
-	[ 'app on >secret ~* +get', qr/could also send/ ],
+	[ 'app on >secret ~* +get +select', qr/could also send/ ],
 	[ "app on >a >b secret $ALL", qr/no rule/ ],
 	[ "app on nopass $ALL", qr/without a password/ ],
 	[ "default on nopass $ALL -\@admin", qr/may do everything/ ],
@@ -152,7 +153,7 @@ for ([ "aclfile $acl.none", qr/aclfile: .*users.acl.none/ ], [ "aclfile $acl\nus
 	like($kvd->refusal, $_->[1], "refused: $_->[1]");
 }
 spew($conf, "aclfile $acl\n");
-spew($acl, "user default off\nuser app on >secret ~one-key +\@read\n");
+spew($acl, "user default off\nuser app on >secret ~one-key +\@read +select\n");
 like($kvd->refusal, qr/users.acl:2: user: not supported/, 'a refusal names the line of the aclfile');
 
 note "the image's entry point";

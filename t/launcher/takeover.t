@@ -62,8 +62,8 @@ like($s->refusal(@AOF), qr/manifest is missing/, '... nor without their manifest
 
 $s = Kvd::Launcher->new($LAUNCHER);
 spew("$s->{dir}/dump.rdb", rdb_file('REDIS0010', "\0" . rdb_string('plain') . rdb_string('v'),
-	"\7" . rdb_string('document') . "\x81" . pack('H*', '45e25238df912c03') . "\5" . rdb_string('{}') . "\0"));
-like($s->refusal, qr/document.*--kvd-skip-unsupported/s, "a module's type, attempt $_") for 1, 2;
+	"\7" . rdb_string('filter') . "\x81" . pack('H*', '31b065a28c7efb04') . "\5" . rdb_string('{}') . "\0"));
+like($s->refusal, qr/filter.*--kvd-skip-unsupported/s, "a module's type, attempt $_") for 1, 2;
 is_deeply($s->start(qw(--kvd-skip-unsupported yes))->client->call(qw(KEYS *)), ['plain'], '... can be left out');
 $s->stop;
 
