@@ -174,10 +174,14 @@ $c = Kvd::Redis->new($node->port);
 for my $way (qw(alone queued)) {
 	my ($from, $leaving) = ($node->log_size, Kvd::Redis->new(($cluster->followers)[0]->port));
 	$leaving->call('MULTI') if $way eq 'queued';
-	start($keys_and_spin->($way) =~ s/LOG/redis.log(redis.LOG_WARNING, 'it is there')/r, $leaving);
+	start($keys_and_spin->($way) =~ s/LOG/redis.log(redis.LOG_WARNING, 'it is there')/r =~ s/1\.5/0.3/r, $leaving);
 	$leaving->answer && $leaving->send_bytes(Kvd::Redis::encoded('EXEC')) if $way eq 'queued';
-	poll_until(sub { $node->log($from) =~ /it is there/ }, 60, 'the script');
+	my $backend = poll_until(sub { ($node->log($from) =~ /\[(\d+)\].*it is there/)[0] }, 60, 'the script');
+	# The script has to last for a second, but not for the ten of a forwarded write, however little CPU time it gets.
+	kill 'STOP', $backend;
 	close $leaving->socket;
+	select undef, undef, undef, 1.2;
+	kill 'CONT', $backend;
 	ok(eval { poll_until(sub { $c->call(EXISTS => "$way:3000") }, 40) }, "$way: the leader finishes the script");
 }
 done_testing;
