@@ -321,7 +321,7 @@ mistakes: deps-for-tests
 LINT_SINCE = 333f0fa
 # The linter's search of all paths takes nine tenths of its time. It reads the files that have changed since this
 # commit, up to which each file has passed it. `make soak` has it read all of them.
-ANALYZE_SINCE = 8e19da9e7
+ANALYZE_SINCE = 29e2502d0
 CLANG_FORMAT ?= clang-format-22
 CLANG_TIDY ?= clang-tidy-22
 files_of_diff = $(sort $(shell git diff --name-only $(1); git ls-files --others --exclude-standard))
