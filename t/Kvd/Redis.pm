@@ -443,8 +443,10 @@ sub start_redis
 sub wait_for_channels
 {
 	for my $node (@_) {
-		my $c = Kvd::Redis->new($node->port);
-		poll_until(sub { ref $c->call(qw(SUBSCRIBE ready)) }, PATIENCE_S, 'the cluster to keep history');
+		my $c;
+		# A node that has no leader yet may close the connection.
+		poll_until(sub { $c = Kvd::Redis->new($node->port); ref eval { $c->call(qw(SUBSCRIBE ready)) } },
+			PATIENCE_S, 'the cluster to keep history');
 		$c->call('UNSUBSCRIBE');
 	}
 	return;
