@@ -171,9 +171,19 @@ sub visit
 {
 	my ($self, $url) = @_;
 	$self->{loaded} = 0;
-	$self->call('Page.navigate', { url => $url });
-	$self->note($self->message) while !$self->{loaded};
-	return $self;
+	# On a busy machine the browser may stay at a page, whose requests then keep it from ever being silent.
+	for (1 .. 3) {
+		my ($id, $until) = ($self->post('Page.navigate', { url => $url }), time + scaled_timeout(PATIENCE_S));
+		while (($id || !$self->{loaded}) && time < $until) {
+			my $m = $self->message;
+			$self->note($m) if !$m->{id};
+			next if !$m->{id} || $m->{id} != $id;
+			die "Page.navigate: $m->{error}{message}\n" if $m->{error};
+			$id = 0;
+		}
+		return $self if !$id && $self->{loaded};
+	}
+	die "the browser does not go to $url\n";
 }
 
 # The value of an expression, or what its promise brings.

@@ -49,6 +49,7 @@ poll_until(sub { ask(GET => '/v1/watch?prefix=&wait=1ms')->{code} == 200 }, 60, 
 $client->put('a/2', 'two');
 $page->visit('http://localhost:' . $node->port . '/#/keys/a%2F');
 shows('#following', qr/as they happen/, 'it says so');
+lists('a/2|two', 'the first key');
 $page->run('document.querySelector("#key-list button").focus()');
 $client->put($_, 'new') for qw(a/1 a/2 a/3 b);
 lists('a/1|new|a/2|new|a/3|new', 'new keys and values');
