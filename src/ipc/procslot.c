@@ -458,7 +458,9 @@ procslot_note_sleep(void)
 bool
 procslot_prepare_pipe_sleep(const uint32_t *seen)
 {
-	return procslot_prepare_sleep() == *seen;
+	/* The token is read before `sleeping` is raised. A waker between the two writes nothing to the pipe. */
+	(void) procslot_prepare_sleep();
+	return atomic_load(&my_slot->wake) == *seen;
 }
 
 void

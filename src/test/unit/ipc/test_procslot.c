@@ -298,6 +298,55 @@ no_wake_up_is_lost_in_a_pipe(void **state)
 	assert_int_equal(atomic_load(word), TURNS);
 }
 
+/* Counts in the word each wake-up that is complete. */
+static void
+wake_without_end(void)
+{
+	wait_for(&procslot_get(PROC_CONSENSUS)->piped, PROC_PIPE_CONSENSUS + 1);
+	for (;;) {
+		procslot_wake(PROC_CONSENSUS);
+		atomic_fetch_add(word, 1);
+		for (int i = 0; i < 1000; i++) /* the next one would make up for this one */
+			(void) atomic_load(word);
+	}
+}
+
+/* No kernel compares a token for poll(). So each wake-up that has not forbidden the sleep must find the sleeper. */
+static void
+prepare_to_poll_again_and_again(void)
+{
+	uint32_t seen = 0;
+
+	procslot_use_pipe(PROC_PIPE_CONSENSUS);
+	while (atomic_load(word) == 0)
+		child_poll(NULL, NULL, 0, 1);
+	for (int i = 0; i < 2000000; i++) {
+		if (procslot_prepare_pipe_sleep(&seen) && atomic_load(&my_slot->wake) != seen) {
+			while (atomic_load(word) <= seen)
+				;
+			if (atomic_load(&my_slot->sleeping) != 0)
+				_exit(1);
+		}
+		procslot_end_pipe_sleep(&seen, false);
+	}
+}
+
+static void
+a_wake_while_a_poll_is_prepared_counts(void **state)
+{
+	pid_t sleeper, waker;
+	int result;
+
+	(void) state;
+	assert_int_equal(procslot_make_pipes(1), ST_OK);
+	sleeper = child(PROC_CONSENSUS, prepare_to_poll_again_and_again);
+	waker = child(PROC_REPLAY, wake_without_end);
+	result = end_of(sleeper);
+	kill(waker, SIGKILL);
+	end_of(waker);
+	assert_int_equal(result, 0);
+}
+
 static void
 sleep_with_something_in_between(void)
 {
@@ -402,6 +451,7 @@ main(void)
 		cmocka_unit_test_setup_teardown(death_inside_a_critical_section_is_seen, setup, teardown),
 		cmocka_unit_test_setup_teardown(no_wake_up_is_lost, setup, teardown),
 		cmocka_unit_test_setup_teardown(no_wake_up_is_lost_in_a_pipe, setup, teardown),
+		cmocka_unit_test_setup_teardown(a_wake_while_a_poll_is_prepared_counts, setup, teardown),
 		cmocka_unit_test_setup_teardown(a_wake_between_prepare_and_sleep_counts, setup, teardown),
 		cmocka_unit_test_setup_teardown(a_sleep_ends_at_its_time, setup, teardown),
 		cmocka_unit_test_setup_teardown(wrong_use_is_caught, setup, teardown),
