@@ -62,6 +62,15 @@ utf8_encode(uint32_t c, char out[4])
 	return n;
 }
 
+static const char HEX_DIGITS[] = "0123456789abcdef";
+
+/* Most bytes of a binary value come here, and printf() would take ten times as long. */
+Status
+escape_hex(Buf *out, uint8_t byte)
+{
+	return buf_append(out, (char[]){ '\\', 'x', HEX_DIGITS[byte >> 4], HEX_DIGITS[byte & 15] }, 4);
+}
+
 static Status
 escape_byte(Buf *out, uint8_t byte)
 {
@@ -71,7 +80,7 @@ escape_byte(Buf *out, uint8_t byte)
 		return buf_append(out, "\\\\", 2);
 	if (byte == '\n' || byte == '\t' || byte == '\r')
 		return buf_append(out, (char[]){ '\\', letters[byte - 7] }, 2);
-	return buf_printf(out, "\\x%02x", byte);
+	return escape_hex(out, byte);
 }
 
 uint32_t
@@ -213,7 +222,7 @@ json_char(Buf *out, uint8_t byte)
 
 	if (at != NULL)
 		return buf_append(out, (char[]){ '\\', names[at - plain] }, 2);
-	return buf_printf(out, "\\u%04x", byte);
+	return buf_append(out, (char[]){ '\\', 'u', '0', '0', HEX_DIGITS[byte >> 4], HEX_DIGITS[byte & 15] }, 6);
 }
 
 Status

@@ -183,7 +183,7 @@ write_field(Buf *out, Slice field)
 		}
 		KV_TRY(escape_tsv(out, slice_of(field.data, valid)));
 		if (valid < field.len)
-			KV_TRY(buf_printf(out, "\\x%02x", field.data[valid++]));
+			KV_TRY(escape_hex(out, field.data[valid++]));
 		field = slice_after(field, valid);
 	}
 	return ST_OK;

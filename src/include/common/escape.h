@@ -22,6 +22,8 @@ uint32_t utf8_control(const uint8_t *p, size_t n);
 size_t utf8_encode(uint32_t c, char out[4]);
 /* 0 to 15, or -1. */
 int hex_digit(char c);
+/* Any byte as \xHH. */
+KV_CHECK Status escape_hex(Buf *out, uint8_t byte);
 /* For people: printable UTF-8 as it is, \n \t \r \\ and \xHH. */
 KV_CHECK Status escape_text(Buf *out, Slice b);
 /* For text that may have escapes already: as escape_text(), but \ and the ASCII characters of `kept` stay. */

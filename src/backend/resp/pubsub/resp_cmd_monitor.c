@@ -9,6 +9,7 @@
 #include "resp_monitor.h"
 
 #include "backend/monitor.h"
+#include "common/escape.h"
 #include "common/kv_assert.h"
 #include "resp_answer.h"
 #include "resp_commands.h"
@@ -26,7 +27,7 @@ put_byte(Buf *out, uint8_t c)
 
 	if (special != NULL)
 		return buf_append(out, (char[]){ '\\', escaped[special - plain] }, 2);
-	return c >= ' ' && c <= '~' ? buf_append(out, &c, 1) : buf_printf(out, "\\x%02x", c);
+	return c >= ' ' && c <= '~' ? buf_append(out, &c, 1) : escape_hex(out, c);
 }
 
 /* Appends the part `shown` of a word in quotes. `len` is the length of the whole word. */
