@@ -22,7 +22,7 @@ use Kvd::Test;
 my $tree = abs_path("$FindBin::Bin/..");
 my $dir = test_dir();
 my $readme = slurp("$tree/README.md");
-my %page = map { $_ => slurp("$tree/doc/$_.md") } qw(kvctl metrics running troubleshooting);
+my %page = map { $_ => slurp("$tree/doc/$_.md") } qw(install kvctl metrics troubleshooting);
 my %man = map { $_ => slurp("$tree/doc/man/$_") } qw(kvctl.1 kvd.8);
 $man{'kvd.conf.5'} = slurp(($ENV{KVD_BUILD} || "$tree/build") . '/man/kvd.conf.5');
 
@@ -93,7 +93,7 @@ is_deeply([ $man{'kvctl.1'} =~ /^\.It Ic (\w+)$/mg ], \@commands, 'doc/man/kvctl
 is_deeply([ $man{'kvctl.1'} =~ /^\.It .*Fl -(\w[\w-]*)/mg ], [ $options =~ /--([\w-]+) .*$/mg ],
 	'... and every option');
 for my $option (run_command(kvd_bin('kvd'), '--help')->{out} =~ /^  (-\S+)/mg) {
-	like($page{running}, qr/\Q$option\E/, "option $option of kvd is in doc/running.md");
+	like($page{install}, qr/\Q$option\E/, "option $option of kvd is in doc/install.md");
 	like($man{'kvd.8'}, qr/^\.It Fl @{[ substr $option, 1 ]}\b/m, '... and in doc/man/kvd.8');
 }
 

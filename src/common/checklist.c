@@ -581,7 +581,7 @@ tls_is_required(const Checklist *c, ChecklistFinding *f)
 {
 	bool off = c->settings->tls == TLS_OFF;
 
-	advise(f, CHECKLIST_EDIT_CONF "tls = require%s", off ? ", with a certificate as in tls.md" : "");
+	advise(f, CHECKLIST_EDIT_CONF "tls = require%s", off ? ", with a certificate as in setup.md" : "");
 	advise_for_launcher(c, f, EDIT_REDIS_CONF "port 0, tls-port and its certificates, then restart it");
 	if (c->settings->tls < TLS_REQUIRE && !has_only_tls_port(c->settings))
 		report(c, f, "%s", off ? "TLS is off" : "clients may connect without TLS");
@@ -597,7 +597,7 @@ peers_are_trusted(const Checklist *c, ChecklistFinding *f)
 	if (s->peer_port == 0)
 		return;
 	if (s->peer_secret_file[0] == '\0') {
-		advise(f, "kvd --make-secret FILE  # then see \"A running cluster\" in cluster-secret.md");
+		advise(f, "kvd --make-secret FILE  # then see \"A running cluster\" in setup.md");
 		report(c, f, "without a secret, anybody who reaches peer_port can copy the data");
 	} else if (s->peer_auth == AUTH_PREFERRED) {
 		advise(f, CHECKLIST_EDIT_CONF "remove peer_auth");

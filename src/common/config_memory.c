@@ -61,7 +61,7 @@
  */
 #define METADATA_MACHINE_PART 8
 #define METADATA_GROWS_FROM (1536 * MB)
-/* This is enough for the long lists of tables that release 0.6 wrote (doc/dev/metadata-size.md). */
+/* This is enough for the long lists of tables that release 0.6 wrote (src/storage/lsm/README.md). */
 #define METADATA_ENOUGH (2048 * MB)
 /* Without `memory`, the block cache may grow to a quarter of a machine that has at least CACHE_GROWS_FROM. */
 #define CACHE_PART 4

@@ -48,7 +48,7 @@ warn_plain_text(void)
 
 	if ((peers || shards) && tls_nodes() == TLS_NODES_PLAIN)
 		elog(reached || secret_known() ? LOG_LEVEL_WARNING : LOG_LEVEL_LOG,
-			 "this node talks to other nodes in plain text: %s (doc/security.md)", plain_text_reason());
+			 "this node talks to other nodes in plain text: %s (doc/users.md)", plain_text_reason());
 }
 
 /* In Redis, port 0 switches TCP off. Whoever names listen_addresses, too, means the port that the system chooses. */
@@ -96,6 +96,6 @@ exposure_warn_open(void)
 	if (is_open(config.listen_addresses) && users_mode() == USER_MODE_OPEN)
 		elog(LOG_LEVEL_WARNING,
 			 "other machines can reach this node (listen_addresses = %s), and nobody has to log in: whoever "
-			 "reaches it can read and change everything. To prevent that: %s (doc/security.md)",
+			 "reaches it can read and change everything. To prevent that: %s (doc/users.md)",
 			 config.listen_addresses, config.redis_only ? "set requirepass" : "kvctl -D DIR auth local");
 }

@@ -4,7 +4,7 @@
 #
 # Why so: that is how a team's developers meet it. Only a real browser shows which addresses the page asks for, and that
 # it offers nothing which the server then refuses.
-# nginx runs with the recipe of doc/http-operators.md, and adds the login that a person would type.
+# nginx runs with the recipe of doc/monitoring.md, and adds the login that a person would type.
 #
 use strict;
 use warnings;
@@ -119,7 +119,7 @@ $page->quit;
 SKIP: {
 	skip 'no nginx here', 3 if !Kvd::Nginx->program;
 	my $login = encode_base64("app:$password{app}", '');
-	my ($recipe) = slurp("$FindBin::Bin/../../doc/http-operators.md") =~ /^```nginx\n(.*?)^```/ms;
+	my ($recipe) = slurp("$FindBin::Bin/../../doc/monitoring.md") =~ /^```nginx\n(.*?)^```/ms;
 	my $nginx = Kvd::Nginx->start($recipe =~ s/:7400/:$port/r
 		=~ s/^\}/proxy_set_header Authorization "Basic $login"; }/mr);
 	my $home = 'http://localhost:' . $nginx->port . '/kv/';

@@ -4,7 +4,7 @@
 #
 # Why so: a proxy or a sidecar connects from the node's own machine, for clients that are somewhere else. Proxies send
 # the requests of several clients on one connection, so each request has to be checked by itself. 127.0.0.6 stands for
-# another machine. nginx runs with the recipe of doc/http-operators.md, and the monitor is made as contrib/monitoring
+# another machine. nginx runs with the recipe of doc/monitoring.md, and the monitor is made as contrib/monitoring
 # says.
 #
 use strict;
@@ -90,7 +90,7 @@ is(get($http, '/secret', "Origin: $_"), 403, "... but not $_")
 # 4. The recipe.
 SKIP: {
 	skip 'no nginx here', 1 if !Kvd::Nginx->program;
-	my ($recipe) = slurp("$root/doc/http-operators.md") =~ /^```nginx\n(.*?)^```/ms;
+	my ($recipe) = slurp("$root/doc/monitoring.md") =~ /^```nginx\n(.*?)^```/ms;
 	my $nginx = Kvd::Nginx->start("gzip on; gzip_types *; gzip_min_length 0;\n" . $recipe =~ s/:7400/:$port/r);
 	my $host = 'kv.example.com:' . $nginx->port;
 	my $through = sub {

@@ -78,7 +78,7 @@ for my $address ("$dir/notify", $^O eq 'linux' ? "\@$name" : ()) {
 }
 
 # 4. The unit.
-my ($runtime) = slurp("$FindBin::Bin/../../doc/clients.md") =~ m{unix_socket = '/run/(\w+)/};
+my ($runtime) = slurp("$FindBin::Bin/../../doc/connecting.md") =~ m{unix_socket = '/run/(\w+)/};
 like(slurp($unit_file), qr/^RuntimeDirectory=$runtime$/m, "the unit makes the folder of the manual's Unix socket");
 SKIP: {
 	skip 'systemd-analyze is not installed', 3 if run_command('sh', '-c', 'command -v systemd-analyze')->{code} != 0;

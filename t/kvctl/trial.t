@@ -25,7 +25,7 @@ my $redis = Kvd::Redis->new($port);
 my $work = test_dir() . '/work'; # the first trial makes it
 my ($all_output, $trials) = ('', 0);
 
-my ($permissions) = slurp("$FindBin::Bin/../../doc/trial.md") =~ /ACL SETUSER trial on >PASSWORD (.*)/;
+my ($permissions) = slurp("$FindBin::Bin/../../doc/coming-from-redis.md") =~ /ACL SETUSER trial on >PASSWORD (.*)/;
 $redis->call(qw(ACL SETUSER trial on >secret-password), split ' ', $permissions);
 my $url = "redis://trial:secret-password\@127.0.0.1:$port";
 

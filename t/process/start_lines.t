@@ -34,6 +34,6 @@ like(log_of_start(), qr/the last run stopped in order/, 'after a stop');
 $node->stop;
 
 my $tree = "$FindBin::Bin/../..";
-like(slurp("$tree/doc/running.md"), qr/^\| [^|]*`$_`/m, "doc/running.md lists the process $_")
+like(slurp("$tree/doc/install.md"), qr/^\| [^|]*`$_`/m, "doc/install.md lists the process $_")
 	for slurp("$tree/src/postmaster/launch.c") =~ /\[PROC_\w+\] = \{ "(\w+)"/g;
 done_testing;

@@ -1,6 +1,6 @@
 #!/usr/bin/perl
 #
-# frameworks.t - the settings of doc/frameworks.md work as printed, also after a node has died or fallen silent.
+# frameworks.t - the settings of doc/connecting.md work as printed, also after a node has died or fallen silent.
 #
 # Only the port is replaced. Each application notes the words that its jobs have got, or that its cache returns.
 #
@@ -28,7 +28,7 @@ plan skip_all => 'the frameworks are not installed: make test-deps'
 	if !$python || !@node || !Kvd::Programs::ruby_with(qw(sidekiq active_support));
 
 my $dir = test_dir();
-my $page = slurp("$FindBin::Bin/../../doc/frameworks.md");
+my $page = slurp("$FindBin::Bin/../../doc/connecting.md") =~ s/.*^## Frameworks\n//msr;
 sub printed { my ($start) = @_; return $page =~ /^    (\Q$start\E.*)/m ? $1 : die "the page lacks $start\n" }
 spew("$dir/$1", $2) while $page =~ m{^```\w+\n(?:#|//) (?:\S+/)?(\S+)\n(.*?)^```}msg;
 

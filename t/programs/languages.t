@@ -1,6 +1,6 @@
 #!/usr/bin/perl
 #
-# languages.t - the programs of doc/clients.md run as they are printed.
+# languages.t - the programs of doc/connecting.md run as they are printed.
 #
 # Why so: they are the first lines that a newcomer copies. Only the port is replaced. The key is deleted before each
 # program, so that none can print what another has stored.
@@ -14,7 +14,8 @@ use Kvd::Redis;
 use Kvd::Test;
 
 my $dir = test_dir();
-my %program = slurp("$FindBin::Bin/../../doc/clients.md") =~ /^```(\w+)\n(.*?)^```$/msg;
+my $page = slurp("$FindBin::Bin/../../doc/connecting.md") =~ s/^## Frameworks\n.*//msr;
+my %program = $page =~ /^```(\w+)\n(.*?)^```$/msg;
 is_deeply([ sort keys %program ], [qw(go js python)], 'the page has three programs');
 
 my @go = go_with('github.com/gomodule/redigo/redis');

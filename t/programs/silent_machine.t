@@ -35,7 +35,7 @@ my $recipe = Kvd::HAProxy->start(ports => \@ports, balance => 'first');
 my $service = Kvd::HAProxy->start(ports => \@ports, balance => 'first', as_service => 1);
 $_->wait_up(@ports) for $recipe, $service;
 
-my %printed = slurp("$FindBin::Bin/../../doc/frameworks.md") =~ m{^(?://|#) timeouts\.(js|py)\n(.*?)^```}msg;
+my %printed = slurp("$FindBin::Bin/../../doc/connecting.md") =~ m{^(?://|#) timeouts\.(js|py)\n(.*?)^```}msg;
 my %timeouts = map { ($_ => test_dir() . "/timeouts.$_") } qw(js py);
 spew($timeouts{$_}, $printed{$_}) for qw(js py);
 

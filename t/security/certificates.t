@@ -59,9 +59,9 @@ sub kvctl
 sub days_left { return int(($node->client->stats('tls.expires_s')->{'tls.expires_s'} - time) / DAY + 0.5) }
 sub logged { my ($like) = @_; return poll_until(sub { $node->log =~ $like }, 30, sub { "$like in\n" . $node->log }) }
 
-say_why('the recipe of tls.md, as it is written there');
+say_why('the recipe of setup.md, as it is written there');
 {
-	my ($recipe) = slurp("$FindBin::Bin/../../doc/tls.md") =~ /^(    openssl req -x509 .*?-out n1\.pem\n)/ms;
+	my ($recipe) = slurp("$FindBin::Bin/../../doc/setup.md") =~ /^(    openssl req -x509 .*?-out n1\.pem\n)/ms;
 	my $commands = join '', grep {/\A    /} split /^/, $recipe =~ s/n1\.example\.org/localhost/gr;
 	my $r = run_command('sh', '-ec', "cd '$dir'\n$commands");
 	is($r->{code}, 0, 'the recipe runs') or diag $r->{err};

@@ -40,7 +40,7 @@ check_running('after the outage', @queues);
 my $sidekiq = $queues[-1];
 my $done = $sidekiq->said('done');
 ok(poll_until(sub { $sidekiq->said('done') > $done }, 180, 'a job of Sidekiq'), 'Sidekiq runs jobs again');
-# Sidekiq's pop times out after a minute, and may then lose its job, as doc/redis-queues.md says.
+# Sidekiq's pop times out after a minute, and may then lose its job, as doc/queues.md says.
 drain(my @others = grep { $_ != $sidekiq } @queues);
 is(join(' ', $_->jobs_not_done), '', $_->name . ' runs each job') for @others;
 

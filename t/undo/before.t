@@ -20,7 +20,7 @@ use Kvd::Test;
 use Kvd::Undo;
 
 $Kvd::Test::KVCTL_OPTIONS = '?timeout=100s';
-my ($recipe) = slurp("$FindBin::Bin/../../doc/history.md") =~ /^    (kvctl restore --before \d+ --prefix user: .*)$/m;
+my ($recipe) = slurp("$FindBin::Bin/../../doc/watch.md") =~ /^    (kvctl restore --before \d+ --prefix user: .*)$/m;
 my $node = Kvd::Test->new('main')->init(script_timeout => '100s')->start;
 my $redis = Kvd::Redis->new($node->port);
 wait_for_etcd_api($node);

@@ -147,7 +147,7 @@ login_was_readable(const Conn *c)
 		 "the Redis or etcd client %s has sent the password of user %s without encryption: whoever can read "
 		 "the "
 		 "packets knows it now. Let such clients use TLS (setting tls), give them new passwords, then set "
-		 "tls = require, which refuses others (doc/security.md). Logged once a day",
+		 "tls = require, which refuses others (doc/users.md). Logged once a day",
 		 peer, identity()->user);
 }
 

@@ -1,5 +1,5 @@
 /*
- * cmd_history.c - HISTORY and COMPACT (doc/history.md, doc/dev/protocol.md).
+ * cmd_history.c - HISTORY and COMPACT (doc/watch.md, doc/dev/protocol.md).
  *
  * kvd keeps old versions for a while. HISTORY lists the changes (*events*) of one key, a page at a time, and COMPACT
  * gives up the versions below a revision. backend/history.h does the work, so this file has only their form in the

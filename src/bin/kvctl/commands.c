@@ -146,7 +146,7 @@ const Command command_table[] = {
 	{ "history", "KEY [--limit N] [--sizes] | --compact VERSION", "list what happened to a key recently",
 	  "history prints the key's values, deletions and expiries, newest first, as far back as the setting\n"
 	  "history_retention reaches (10 minutes). Times are local in a table, else milliseconds since 1970.\n"
-	  "The exit code is 1 if there is nothing. To read an old value: get KEY --at VERSION. See doc/history.md.\n"
+	  "The exit code is 1 if there is nothing. To read an old value: get KEY --at VERSION. See doc/watch.md.\n"
 	  "  --limit N          print at most N rows\n"
 	  "  --revisions        add the column revision to TSV and CSV, too: watch --from REVISION delivers that event\n"
 	  "  --sizes            print the sizes of the values instead of the values\n" LOCAL_HELP DATABASE_HELP
@@ -267,7 +267,7 @@ const Command command_table[] = {
 	  "  .json .jsonl .ndjson, --json    objects {\"key\":..., \"value\":..., \"ttl_ms\":...}, one after the other\n"
 	  "                     or in an array; bytes that are not UTF-8 are written as {\"base64\":\"...\"}\n"
 	  "  any other, --tsv   lines KEY TAB VALUE with C escapes (\\t \\n \\\\ \\xHH)\n"
-	  "Only JSON can hold collections; see doc/data-files.md. For an RDB file of Redis, use import.\n"
+	  "Only JSON can hold collections; see doc/kvctl.md. For an RDB file of Redis, use import.\n"
 	  "load checks a file first, and stores nothing if a line is wrong. A pipe is stored up to that line.\n"
 	  "  --delimiter C      CSV: the character between cells; by default the one that the first row has\n"
 	  "  --key C, --value C    CSV: the columns of key and value, by name, or by number with --no-header\n"
@@ -383,7 +383,7 @@ const Command command_table[] = {
 	  "bring keys back, from history or from a backup",
 	  "With --at, restore gives keys the values and deadlines that they had at that moment, in all Redis databases.\n"
 	  "It first shows what it would change, and asks on a terminal. Keys that were added since then stay. See\n"
-	  "doc/history.md.\n"
+	  "doc/watch.md.\n"
 	  "  --at MOMENT        a version, or a time such as '5min ago' or '2026-12-18 14:59:07'\n"
 	  "  --before VERSION   instead of --at: just before the request that wrote this version; see kvctl history\n"
 	  RANGE_HELP
@@ -415,7 +415,7 @@ const Command command_table[] = {
 	  "say what kvd would not do for a running Redis",
 	  "trial only reads from Redis, and needs no running kvd: it starts a temporary one, and removes it again.\n"
 	  "Without options it checks the settings, and the commands since Redis' start. That costs Redis nothing.\n"
-	  "It prints no value or password. The server is named as for import. See doc/trial.md.\n"
+	  "It prints no value or password. The server is named as for import. See doc/coming-from-redis.md.\n"
 	  "  --dump FILE        also check the keys, by importing this RDB file, append-only file or appendonlydir\n"
 	  "  --snapshot         the same with a new snapshot. Redis forks for it, which takes time and memory\n"
 	  "  --watch TIME       also check the requests of this time, up to 100,000, and find clients that wait for each\n"
@@ -453,7 +453,7 @@ const Command command_table[] = {
 	  FACTS(TO_NAMED_NODE, ONLY_READS, TXN_BESIDE, TAB_NOTHING), NAMES(1) },
 	{ "disk", "[--all]", "show what fills this node's disk, and what gives way next",
 	  "disk divides the node's volume into its parts, and lists who keeps how much log, in the order of giving way.\n"
-	  "It needs the permission --monitor. kvctl usage lists the largest prefixes and keys. See doc/sizing.md.\n"
+	  "It needs the permission --monitor. kvctl usage lists the largest prefixes and keys. See doc/production.md.\n"
 	  "  --all              show every node of every shard\n",
 	  run_disk, 0, 0, { FLAG("--all") },
 	  FACTS(TO_NAMED_NODE, ONLY_READS, TXN_BESIDE, TAB_NOTHING) },
@@ -538,7 +538,7 @@ const Command command_table[] = {
 	  "  add NAME@HOST:PORT      add an empty node; PORT is its peer_port. It copies the data first, then it votes\n"
 	  "  remove NAME             remove a node for good\n"
 	  "  promote NAME            let a learner or a standby that has caught up vote now\n"
-	  "  demote NAME             make a member a standby, which does not vote (doc/standby.md)\n"
+	  "  demote NAME             make a member a standby, which does not vote (doc/cluster.md)\n"
 	  "  transfer [NAME]         make another node the leader: NAME, or the one with the newest data\n"
 	  "  replace NAME HOST:PORT  put an empty node in the place of a lost one\n"
 	  "  check                   compare the data of all nodes; status shows the result. A node that runs alone\n"
@@ -811,7 +811,7 @@ command_help_list(FILE *f)
 	      "To log in, set KVD_USER and KVD_PASSWORD_FILE, or write ~/.kvpass; at a terminal kvctl asks. With -D,\n"
 	      "whoever may read the data directory is an administrator.\n"
 	      "TIME is a number with ms, s, min, h, d or w (500ms, 5s, 1d12h); only 0 needs no unit.\n"
-	      "SIZE is a number with kB, MB, GB or TB. doc/arguments.md has all forms, also those of MOMENT.\n"
+	      "SIZE is a number with kB, MB, GB or TB. doc/kvctl.md has all forms, also those of MOMENT.\n"
 	      "On a terminal, kvctl shows a result that is longer than the window in a pager (PAGER; default: less -S).\n"
 	      "It cuts a table that is wider than the window; --expanded shows everything.\n"
 	      "exit codes: 0 done, 1 key absent or condition false, 2 wrong usage or problem with a local file,\n"

@@ -4,7 +4,7 @@
  * stored as its text, without the blanks between. ttl_ms may be missing or null; version, which get and scan print, is
  * read over. Any other member is an error: it may be a misspelt one.
  *
- * A collection has "type" and "elements" in place of "value". A large one has several records: see doc/data-files.md.
+ * A collection has "type" and "elements" in place of "value". A large one has several records: see doc/kvctl.md.
  *
  * dump writes a deadline, expires_ms, in place of ttl_ms, so that a later load revives no key.
  *

@@ -1,5 +1,5 @@
 /*
- * csv_cell.h - any bytes as a CSV cell that a spreadsheet does not compute, and back (doc/data-files.md).
+ * csv_cell.h - any bytes as a CSV cell that a spreadsheet does not compute, and back (doc/kvctl.md).
  *
  * Keys and values may be binary, or may begin with "=", which a spreadsheet would run as a formula. So binary data is
  * written as base64, and such text gets an apostrophe. Reading undoes both, so a dump loads unchanged.

@@ -65,7 +65,7 @@ tell_others(const char *notice)
 		ST_FOREIGN,
 		"this node is fenced, because %s. Its data is unchanged. Move this directory away, and add the "
 		"node to the new cluster. Only if the promotion was a mistake, rename " FENCE_FILE
-		" to " FENCE_LIFTED_FILE " (doc/standby.md)",
+		" to " FENCE_LIFTED_FILE " (doc/cluster.md)",
 		notice);
 }
 

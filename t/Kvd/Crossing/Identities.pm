@@ -1,6 +1,6 @@
 package Kvd::Crossing::Identities;
 
-# Who sends the requests, and what each may do according to doc/security.md.
+# Who sends the requests, and what each may do according to doc/users.md.
 #
 #   user, options   the user, and the arguments of "kvctl user add"
 #   reads, writes   the prefix of the keys that the identity may read or write

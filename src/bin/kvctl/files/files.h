@@ -1,5 +1,5 @@
 /*
- * files.h - files that kvctl reads and writes for its user. doc/data-files.md describes their forms.
+ * files.h - files that kvctl reads and writes for its user. doc/kvctl.md describes their forms.
  *
  * kvctl load and dump move keys and values, the *records*, between a server and files in TSV, CSV or JSON, the
  * *forms*. Input often comes from spreadsheets. A wrong guess at its encoding, delimiter or heading would silently

@@ -539,7 +539,7 @@ describe_steps(Folder *f, bool is_new)
 	}
 	if (option(f, SETUP_STANDBY) != NULL)
 		KV_TRY(buf_printf(out, "\nA standby answers Redis reads without asking the leader, so they may be "
-							   "stale (doc/standby.md).\n"));
+							   "stale (doc/cluster.md).\n"));
 	if (!is_new)
 		return ST_OK;
 	if (option(f, SETUP_SHARD_OF) != NULL)

@@ -1,5 +1,5 @@
 /*
- * setup_promote.c - kvctl setup promote: a standby continues as a cluster of its own (doc/standby.md). kvctl.
+ * setup_promote.c - kvctl setup promote: a standby continues as a cluster of its own (doc/cluster.md). kvctl.
  *
  * A *standby* is a replica without a vote, for the case that the voting nodes are lost. It may lack the last writes,
  * and promoting it beside a live leader would give two clusters. So this file first checks that no leader answers.

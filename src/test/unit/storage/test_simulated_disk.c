@@ -32,7 +32,7 @@ between(uint64_t least, uint64_t most)
 	return least + prng_below(&rng, most - least + 1);
 }
 
-/* Returns a leader whose data is three quarters of what sizing.md allows, under steady overwrites. */
+/* Returns a leader whose data is three quarters of what production.md allows, under steady overwrites. */
 static SimDisk
 new_disk(void)
 {
