@@ -63,7 +63,7 @@ const Metric metric_table[] = {
 	GAUGE("pool.borrowed", 0, "kvd_pool_borrowed_backends", NULL, "Backends that run slow requests for the pool."),
 	COUNTER("pool.left.*", 0, "kvd_pool_departures", "reason", "Times that a pooled client borrowed a backend."),
 	COUNTER("pool.refused", 0, "kvd_pool_refusals", NULL,
-		"Connections that were closed because they needed a backend and none was free, or had waited 30 s."),
+		"Requests that were refused because they needed a backend and none was free, or had waited 30 s."),
 	COUNTER("follower_reads.served.*", 0, "kvd_follower_reads_served", "kind",
 		"Reads that this node has answered from its own store as a follower."),
 	COUNTER("follower_reads.forwarded.*", 0, "kvd_follower_reads_forwarded", "reason",
