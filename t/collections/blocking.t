@@ -127,7 +127,7 @@ sub other_types
 	my ($mover, $next) = waiters('BRPOPLPUSH i: h: 0', 'BLMOVE i: j: LEFT LEFT 0');
 	run('RPUSH i: 1');
 	gets($next, 1, 'a destination of another type leaves the element to the next waiter');
-	run('RPUSH i: 2') if $way =~ /shard/; # there the second one may have come first
+	run('RPUSH i: 2') if $way =~ /shard/ || $INC{'Kvd/ThroughGateway.pm'}; # there the second one may have come first
 	like(text($mover->answer), qr/\AWRONGTYPE /, '... and is an error');
 	return;
 }
