@@ -281,6 +281,7 @@ soak: test-deps $(sim)/kvsim $(sim)/kvmoves $(kvmodel)
 	@$(MAKE) --no-print-directory tsan THREADS_OPS=20000 THREADS_SEEDS=$(call soak_share,100)
 	@$(sim)/kvsim --first $(SOAK_FIRST) --seeds $(SOAK_SEEDS) --steps $(SOAK_STEPS)
 	@$(sim)/kvmoves --first $(SOAK_FIRST) --seeds $(call soak_share,5000000)
+	@$(MAKE) --no-print-directory lto
 	@KVD_SOAK=1 $(MAKE) --no-print-directory tap
 	@KVD_TEST_PATHS=no-pool $(MAKE) --no-print-directory tap TESTS=t/programs
 	@$(MAKE) --no-print-directory arm64-tap
@@ -523,11 +524,10 @@ suites suites-quick suites-slow:
 	@$(MAKE) --no-print-directory tap TESTS='$(CHOSEN)' PROVE_FLAGS='$(PROVE_FLAGS) --directives --timer'
 check: deps-for-tests
 	@$(stages) test-programs unit-quick suites-quick --beside layers sim-quick
-# Each suite runs once: on the programs as they are shipped, or else on those with the sanitizers.
 check-slow: test-deps
-	@$(stages) test-programs unit-slow $(if $(SANITIZE),suites-slow,lto) posix tsan --beside sim model fuzz
+	@$(stages) test-programs unit-slow suites-slow posix tsan --beside sim model fuzz
 check-world: test-deps
-	@$(stages) test-programs unit $(if $(SANITIZE),suites,lto) posix tsan --beside layers sim model fuzz $(BESIDE)
+	@$(stages) test-programs unit suites posix tsan --beside layers sim model fuzz $(BESIDE)
 
 # The last release's own suites for the protocols, kvctl and the settings, against today's programs. Its tree is kept
 # out of the reach of git, so that its suites build no earlier releases.
