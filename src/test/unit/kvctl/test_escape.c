@@ -61,6 +61,32 @@ test_known(void **state)
 	expect(base64_encode, "foobar", 6, "Zm9vYmFy");
 }
 
+/* Long texts are checked by words, so a byte must have the same effect at each place, as it has alone. */
+static void
+test_each_byte_at_each_place(void **state)
+{
+	Buf alone = { 0 }, got = { 0 };
+	uint8_t text[27];
+
+	(void) state;
+	for (int byte = 0; byte < 256; byte++) {
+		for (size_t at = 0; at < sizeof text; at++) {
+			memset(text, 'a', sizeof text);
+			text[at] = (uint8_t) byte;
+			assert_int_equal(utf8_valid(slice_of(text, sizeof text)), byte < 0x80);
+			if (byte >= 0x80)
+				continue;
+			alone.len = got.len = 0;
+			assert_int_equal(escape_json(&alone, slice_of(text + at, 1)), ST_OK);
+			assert_int_equal(escape_json(&got, slice_of(text, sizeof text)), ST_OK);
+			assert_int_equal(got.len, alone.len + sizeof text - 1);
+			assert_memory_equal(got.data + 1 + at, alone.data + 1, alone.len - 2);
+		}
+	}
+	buf_free(&alone);
+	buf_free(&got);
+}
+
 static void
 test_unescape(void **state)
 {
@@ -242,7 +268,8 @@ int
 main(void)
 {
 	const struct CMUnitTest tests[] = {
-		cmocka_unit_test(test_known), cmocka_unit_test(test_unescape), cmocka_unit_test(test_utf8),
+		cmocka_unit_test(test_known), cmocka_unit_test(test_each_byte_at_each_place),
+		cmocka_unit_test(test_unescape), cmocka_unit_test(test_utf8),
 		cmocka_unit_test(test_base64), cmocka_unit_test(test_records_round_trip), cmocka_unit_test(test_json_lines),
 		cmocka_unit_test(test_json_damaged), cmocka_unit_test(test_tsv_lines),
 	};
