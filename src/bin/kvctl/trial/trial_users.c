@@ -79,7 +79,8 @@ ask_launcher(Trial *t, const Buf *words)
 }
 
 /*
- * Returns true for the trial's own user if it has no keys, as doc/coming-from-redis.md creates it. Such a user serves no program.
+ * Returns true for the trial's own user if it has no keys, as doc/coming-from-redis.md creates it.
+ * Such a user serves no program.
  */
 static bool
 is_made_for_trial(const Trial *t, Slice rules)
