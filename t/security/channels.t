@@ -122,6 +122,9 @@ sub check
 	administer($node, qw(user grant events &__keyevent@0__:set=));
 	$boss->call($_, 'app:', 1) for qw(SET APPEND);
 	is(next_message($events), '__keyevent@0__:append app:', '... and its channel');
+	my $all = listener($server, events => 'PSUBSCRIBE *');
+	$boss->call($_, 'app:', 1) for qw(SET APPEND);
+	is(next_message($all), '__keyevent@0__:append app:', 'a pattern hears a change on its open channels alone');
 	administer($node, qw(user revoke events &__keyevent@0__:set));
 	return;
 }

@@ -35,6 +35,8 @@ typedef struct Event {
 	DeleteReason reason;
 	/* The cause_of() the event's operation (storage/message.h). It is 0 for expiry and for initial keys. */
 	uint8_t cause;
+	/* Four bits for the notifications that its receiver may not get. Only resp_keyspace.c gives them a meaning. */
+	uint8_t withheld;
 	/* The keyspace of the key, or the ChannelSpace of a message. */
 	uint8_t space;
 	/*

@@ -167,29 +167,19 @@ is_left_out(const RespChanges *c, const Event *e)
 	return c->is_ahead ? is_late : c->behind != 0 && !is_late && e->revision < c->cursor;
 }
 
-/* A KeyspaceEmit that ends with NOT_FOUND at the first notification to whose channel the client may subscribe. */
+/* A gateway makes the notifications from the event, and knows no grants. So the event says which ones they forbid. */
 static Status
-look_for_open_channel(void *, Slice channel, Slice)
-{
-	return permissions_notification(channel) == ST_OK ? ST_NOT_FOUND : ST_OK;
-}
-
-/*
- * Returns true if grants for channels withhold all notifications of this event. A gateway makes the notifications from
- * the event, and knows no grants.
- */
-static bool
-has_only_closed_channels(const RespChanges *c, const Event *e)
+withhold_notifications(const RespChanges *c, Event *e)
 {
 	Buf channel = { 0 };
 	Status st;
 
 	if (!permissions_have_channels() || (c->scope.wants & WANTS_INVALIDATIONS) != 0 ||
-		e->space == CHANNEL_PLAIN || e->space == CHANNEL_SHARD)
-		return false;
-	st = resp_keyspace_notify(e, config.notify_keyspace_events, &channel, look_for_open_channel, NULL);
+		e->kind == EVENT_RANGE || e->space == CHANNEL_PLAIN || e->space == CHANNEL_SHARD)
+		return ST_OK;
+	st = resp_keyspace_withhold(e, &channel, permissions_notification);
 	buf_free(&channel);
-	return st != ST_NOT_FOUND;
+	return st;
 }
 
 /* An EventVisit that adds an event to the answer, if the asker wants it and may read its key. */
@@ -197,6 +187,7 @@ static Status
 put_event(void *arg, const Event *e)
 {
 	RespChanges *c = arg;
+	Event sent = *e;
 	bool is_silent = e->kind == EVENT_RANGE ||
 					 (e->kind == EVENT_DELETE && e->reason == REASON_DELETED && e->cause == CAUSE_SILENT);
 
@@ -209,11 +200,12 @@ put_event(void *arg, const Event *e)
 		return ST_OK;
 	}
 	if (is_left_out(c, e) || (is_silent && (c->scope.wants & WANTS_INVALIDATIONS) == 0) ||
-		(e->kind != EVENT_RANGE && (!resp_may_read_event(e) || has_only_closed_channels(c, e))))
+		(e->kind != EVENT_RANGE && !resp_may_read_event(e)))
 		return ST_OK;
 	if (c->answer.len > CHANGES_BYTES_MAX)
 		return ST_SNAPSHOT_GONE;
-	return scope_put_event(&c->answer, e, c->scope.wants);
+	KV_TRY(withhold_notifications(c, &sent));
+	return scope_put_event(&c->answer, &sent, c->scope.wants);
 }
 
 /* An EventVisit for the journal of expiries, which may cover more keys than the scope, and may begin earlier. */

@@ -203,21 +203,48 @@ make_channel(Buf *channel, const char *kind, int database, Slice rest)
 	return buf_append_slice(channel, rest);
 }
 
+/* The bits of Event.withheld: for the key's own channel, and for the channel of each of its three notifications. */
+enum { WITHHELD_KEYSPACE = 1, WITHHELD_FIRST_KEYEVENT = 2 };
+
+static int
+database_of(const Event *e)
+{
+	return e->space - (e->kind == EVENT_MESSAGE ? CHANNEL_CAUSES : 0) - KEYSPACE_USER;
+}
+
+Status
+resp_keyspace_withhold(Event *e, Buf *scratch, Status (*check)(Slice channel))
+{
+	Notification all[3] = { { 0 } };
+
+	notifications_of(e, all);
+	KV_TRY(make_channel(scratch, "space", database_of(e), e->key));
+	e->withheld = check(slice_buf(scratch)) != ST_OK ? WITHHELD_KEYSPACE : 0;
+	for (int i = 0; i < 3; i++) {
+		if (all[i].name == NULL)
+			continue;
+		KV_TRY(make_channel(scratch, "event", database_of(e), slice_str(all[i].name)));
+		if (check(slice_buf(scratch)) != ST_OK)
+			e->withheld |= WITHHELD_FIRST_KEYEVENT << i;
+	}
+	return ST_OK;
+}
+
 static Status
 notify_once(const Event *e, int64_t classes, Buf *scratch, KeyspaceEmit emit, void *arg)
 {
-	int database = e->space - (e->kind == EVENT_MESSAGE ? CHANNEL_CAUSES : 0) - KEYSPACE_USER;
+	int database = database_of(e);
 	Notification all[3] = { { 0 } };
 
 	notifications_of(e, all);
 	for (const Notification *n = all; n < all + 3; n++) {
 		if ((classes & n->in_class) == 0)
 			continue;
-		if ((classes & NOTIFY_KEYSPACE) != 0) {
+		if ((classes & NOTIFY_KEYSPACE) != 0 && (e->withheld & WITHHELD_KEYSPACE) == 0) {
 			KV_TRY(make_channel(scratch, "space", database, e->key));
 			KV_TRY(emit(arg, slice_buf(scratch), slice_str(n->name)));
 		}
-		if ((classes & NOTIFY_KEYEVENT) != 0) {
+		if ((classes & NOTIFY_KEYEVENT) != 0 && (e->withheld & WITHHELD_FIRST_KEYEVENT << (n - all)) == 0) {
 			KV_TRY(make_channel(scratch, "event", database, slice_str(n->name)));
 			KV_TRY(emit(arg, slice_buf(scratch), e->key));
 		}

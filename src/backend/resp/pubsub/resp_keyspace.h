@@ -45,6 +45,8 @@ typedef Status (*KeyspaceEmit)(void *arg, Slice channel, Slice message);
  */
 KV_CHECK Status resp_keyspace_notify(const Event *e, int64_t classes, Buf *scratch, KeyspaceEmit emit,
 									 void *arg);
+/* Marks the notifications of a change whose channels `check` refuses, so that resp_keyspace_notify() omits them. */
+KV_CHECK Status resp_keyspace_withhold(Event *e, Buf *scratch, Status (*check)(Slice channel));
 
 typedef Status (*FeedRangeVisit)(void *arg, const FeedRange *range);
 /* Visit all keys or channels of `space` that begin with `prefix`; with `whole`, only that one. */

@@ -180,7 +180,7 @@ scope_each_range(const Scope *s, FeedRangeVisit visit, void *arg)
 }
 
 /* The bounds of a deleted range are not sent, because the user may not be allowed to read them. */
-enum { EVENT_HAS_EXISTED = 1, EVENT_HAS_VERSION = 2, EVENT_HAS_DEADLINE = 4 };
+enum { EVENT_HAS_EXISTED = 1, EVENT_HAS_VERSION = 2, EVENT_HAS_DEADLINE = 4, EVENT_WITHHELD_SHIFT = 4 };
 
 Status
 scope_put_event(Buf *out, const Event *e, unsigned wants)
@@ -192,8 +192,9 @@ scope_put_event(Buf *out, const Event *e, unsigned wants)
 	Slice key = e->kind != EVENT_RANGE ? e->key : slice_str("");
 	Slice message = e->kind == EVENT_MESSAGE ? e->entry.value : slice_str("");
 
-	head[4] = (uint8_t) ((e->previous != NULL ? EVENT_HAS_EXISTED : 0) |
-						 (with_version ? EVENT_HAS_VERSION : 0) | (with_deadline ? EVENT_HAS_DEADLINE : 0));
+	head[4] =
+		(uint8_t) ((e->previous != NULL ? EVENT_HAS_EXISTED : 0) | (with_version ? EVENT_HAS_VERSION : 0) |
+				   (with_deadline ? EVENT_HAS_DEADLINE : 0) | e->withheld << EVENT_WITHHELD_SHIFT);
 	put_u32(head + 5, (uint32_t) key.len);
 	put_u32(head + 9, (uint32_t) message.len);
 	put_u64(head + 13, e->entry.version);
@@ -216,6 +217,7 @@ scope_take_event(Reader *r, Event *e)
 	e->cause = read_u8(r);
 	e->space = read_u8(r);
 	flags = read_u8(r);
+	e->withheld = flags >> EVENT_WITHHELD_SHIFT;
 	e->previous = (flags & EVENT_HAS_EXISTED) != 0 ? &existed : NULL;
 	key_len = read_u32(r);
 	message_len = read_u32(r);
