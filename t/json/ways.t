@@ -44,12 +44,18 @@ sub load
 is(output(qw(get doc)), "$text\n", 'kvctl get');
 is(output(qw(scan doc)), "doc\t(ReJSON-RL, 1)\n", 'kvctl scan');
 like(output(qw(watch doc --initial --count 1)), qr/\tput\tdoc\t\(ReJSON-RL, 1\)\n/, 'kvctl watch');
+is(output(qw(-q watch doc --initial --count 1 -- cat)), $text, '... gives its command the text');
 is(output(qw(verify doc)), "0\n", 'kvctl verify');
 my $dump = output(qw(dump --json --prefix doc));
 is($dump, qq({"key":"doc","type":"ReJSON-RL","elements":[$quoted]}\n), 'kvctl dump');
 load($dump =~ s/doc/loaded/r . '{"key":"written","type":"ReJSON-RL","elements":[{"n": 1e1}]}');
 is_deeply($r->call(qw(JSON.MGET loaded written .)), [ $text, '{"n":10.0}' ], 'kvctl load');
-like(load('{"key":"bad","type":"ReJSON-RL","elements":["{"]}'), qr/\Afailed: .*invalid JSON/s, '... checks the text');
+for ([ '"{"' => 'invalid JSON' ], [ '1,2' => 'one element' ]) {
+	my ($elements, $why) = @$_;
+	like(load(qq({"key":"first","value":"v"}\n{"key":"bad","type":"ReJSON-RL","elements":[$elements]})),
+		qr/\Afailed: .*$why/s, "... refuses [$elements]");
+	is($r->call(qw(EXISTS first)), 0, '... before it stores a record');
+}
 
 like(run_command(kvd_bin('../test/kvcaller'), 'kv://127.0.0.1:' . $node->port, 'doc')->{out},
 	qr/\AReJSON-RL 1 \(\Q$text\E,/, 'libkv');

@@ -16,6 +16,7 @@
 #include "common/json.h"
 #include "kvctl.h"
 #include "types/collection.h"
+#include "types/json_value.h"
 
 /* --- members --------------------------------------------------------------------------------- */
 
@@ -105,10 +106,16 @@ collection_type(Json *j, Buf *memory, int *type)
 static Status
 take_element(Json *j, int type, ItemMemory *memory, Item *item)
 {
+	Status st;
+
 	if (type != KV_TYPE_JSON)
 		return item_take_json(j, type == KV_TYPE_LIST || type == KV_TYPE_SET, memory, item);
 	*item = (Item){ .kind = ITEM_MEMBER };
-	return json_text(j, &memory->member, &item->member);
+	KV_TRY(json_text(j, &memory->member, &item->member));
+	/* The server checks it, too, but only when earlier records are stored already. */
+	buf_clear(&memory->value);
+	st = json_normalize(item->member, NULL, &memory->value);
+	return st == ST_BAD_REQUEST ? ST_USAGE : st;
 }
 
 /* They are read last, because their form depends on the type. */
@@ -127,6 +134,8 @@ elements(Json *j, RecordBuf *memory, Record *out)
 		out->items = slice_buf(&memory->value);
 		if (!found)
 			return ST_OK;
+		if (out->type == KV_TYPE_JSON && memory->value.len > 0)
+			return status_fail(ST_USAGE, "a JSON document is one element: write \"elements\":[DOCUMENT]");
 		if (!as_object)
 			KV_TRY(take_element(j, out->type, &memory->item, &item));
 		KV_TRY(item_encode(&memory->value, &item));

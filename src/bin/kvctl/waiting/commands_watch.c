@@ -203,6 +203,45 @@ print_event(Watching *w, const kv_event *e)
 }
 
 /*
+ * Runs the command for a document that was stored. Its event has no text, so that is read from the history. If the
+ * version is too old for that, the present text takes its place. If the key has no document by then, a later event says
+ * so, and this one is left out.
+ */
+static Status
+run_for_document(Watching *w, const kv_event *e)
+{
+	kv_event with_text = *e;
+	const kv_element *text;
+	kv_elements *document;
+	int code = kv_elements_open(w->ctl->client, e->key, (kv_at){ .revision = e->version }, NULL, &document);
+
+	if (code == KV_SNAPSHOT_GONE)
+		code = kv_elements_open(w->ctl->client, e->key, (kv_at){ 0 }, NULL, &document);
+	if (code == KV_OK)
+		code = kv_elements_about(document)->type == KV_TYPE_JSON ? kv_elements_next(document, &text)
+																 : KV_WRONG_TYPE;
+	if (code == KV_OK) {
+		with_text.value = text->member;
+		code = (int) watch_command_run(w->command, event_name(e), &with_text);
+	}
+	kv_elements_free(document);
+	return code == KV_NOT_FOUND || code == KV_WRONG_TYPE ? ST_OK : (Status) code;
+}
+
+static Status
+run_for_event(Watching *w, const kv_event *e)
+{
+	bool lacks_value =
+		e->kind == KV_EVENT_PUT && e->type != KV_TYPE_STRING && (w->options.flags & KV_WATCH_KEYS_ONLY) == 0;
+
+	if (lacks_value && e->type == KV_TYPE_JSON)
+		return run_for_document(w, e);
+	if (lacks_value)
+		warn_of_elements(w->ctl, e->key, e->type);
+	return watch_command_run(w->command, event_name(e), e);
+}
+
+/*
  * Prints the events of one change, and runs the command for each. Any result but EXIT_DONE means that the change was
  * not handled completely, so its cursor must not be saved.
  */
@@ -217,12 +256,9 @@ handle_change(Watching *w, const kv_change *change)
 		w->events_left -= w->events_left > 0;
 		if (w->prints)
 			print_event(w, e);
-		if (w->command != NULL && e->kind == KV_EVENT_PUT && e->type != KV_TYPE_STRING &&
-			(w->options.flags & KV_WATCH_KEYS_ONLY) == 0)
-			warn_of_elements(w->ctl, e->key, e->type);
 		if (ctl_interrupted || (w->command != NULL && fflush(w->ctl->out.file) != 0))
 			return EXIT_USAGE;
-		if (w->command != NULL && watch_command_run(w->command, event_name(e), e) != ST_OK)
+		if (w->command != NULL && run_for_event(w, e) != ST_OK)
 			return ctl_interrupted ? EXIT_USAGE : ctl_fail(w->ctl, KV_USAGE);
 	}
 	return w->command != NULL || clock_mono_ns() - w->saved_ns > SAVE_EVERY_NS ? record_progress(w)
