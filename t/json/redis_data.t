@@ -56,6 +56,9 @@ subtest 'files' => sub {
 		'so is a command that kvd lacks');
 	my $imported = '{"a":[0.3,2.0],"b":1} ' . TEXT . ' {"n":3,"m":2} none';
 	is(texts($kvd, qw(text cbor new power)), $imported, 'a snapshot and its commands are imported');
+	like(verdict('export', "$file.rdb", @$_), qr/\A2 .*JSON documents.*--for redis-8/s, "a file is refused: @$_")
+		for [], [qw(--for redis-7.4)], [qw(--for valkey-9)];
+	is(verdict('export', "$file.rdb", qw(--for redis-8)), '0 ', '... but Redis 8 loads it');
 	for my $options ([], ['--compress']) {
 		must($kvd, [ qw(JSON.SET wide $), '"' . 'w' x 1000 . '"' ]);
 		is(verdict('export', "$file.rdb", '--yes', @$options), '0 ', "an export @$options");

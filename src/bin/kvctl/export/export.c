@@ -326,6 +326,7 @@ parse_server(const char *name, Export *e)
 			continue;
 		e->writer.format = servers[i].format;
 		e->for_valkey = servers[i].is_valkey;
+		e->may_write_documents = !e->for_valkey && major >= 8;
 		e->writer.has_set_listpacks = e->for_valkey || major > 7 || (major == 7 && minor >= 2);
 		e->writer.has_short_sizes = rdb_server_has_short_sizes(e->for_valkey, major, minor);
 		return true;

@@ -82,6 +82,8 @@ struct Export {
 	const char *next_servers;
 	/* True if the data does not fit the current format, so that the file has to begin again for the next server. */
 	bool needs_next_server;
+	/* True if --for names a server that has JSON built in, or the user has heard that the reader needs a module. */
+	bool may_write_documents;
 	/* The following fields are for an export to a server. */
 	SourceAddress address;
 	Source server;

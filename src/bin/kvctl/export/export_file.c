@@ -88,6 +88,12 @@ begin_key(Export *e)
 		return name_key(e->key.name,
 						status_fail(ST_USAGE, "its fields have TTLs, which Redis and Valkey store "
 											  "differently: add --for redis-7.4 or --for valkey-9"));
+	if (e->key.type == TYPE_JSON && !e->may_write_documents) {
+		KV_TRY(confirm_partial(e->ctl,
+							   "there are JSON documents, and a server without a module for them does not "
+							   "start with this file: add --for redis-8, or load RedisJSON or valkey-json"));
+		e->may_write_documents = true;
+	}
 	return rdb_write_key(&e->writer, e->key.name, e->key.expire_ms, e->key.type, e->key.count);
 }
 
