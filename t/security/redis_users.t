@@ -87,6 +87,10 @@ is_deeply($r->{result},
 	'--accept-more takes the others');
 is($r->{code}, 0, '... with success');
 like($r->{err}, qr/every user of kvd may send the commands that touch no data/, 'the common commands are named');
+like($r->{err}, qr/: sessions: kvd has this user already, and cannot tell whether its password/,
+	'a repeated import does not pass for a change of passwords');
+like($r->{err}, qr/: events: it hears keyspace notifications only for the keys that it may read/,
+	'a listener is told what it misses');
 
 sub said
 {

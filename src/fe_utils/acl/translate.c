@@ -233,6 +233,15 @@ loses_groups(const Translation *t)
 	return only_reads && t->wants[NEED_WRITE];
 }
 
+static bool
+names_notifications(const Translation *t)
+{
+	for (size_t i = 0; i < ARRAY_COUNT(t->rules->channels); i++)
+		if (slice_has_prefix(t->rules->channels.items[i].prefix, slice_str("__key")))
+			return t->wants[NEED_SUBSCRIBE];
+	return false;
+}
+
 static Status
 tell_differences(const Translation *t)
 {
@@ -249,6 +258,9 @@ tell_differences(const Translation *t)
 			buf_printf(&u->remarks, "it cannot use xreadgroup and bitfield on keys that it may only read\n"));
 	if ((t->wants[NEED_SUBSCRIBE] || t->wants[NEED_PUBLISH]) && ARRAY_COUNT(t->rules->channels) == 0)
 		KV_TRY(buf_printf(&u->remarks, "its line names no channels, so it has none, as in Redis 7\n"));
+	if (names_notifications(t) && (granted_at(&u->rights, GRANT_PREFIX, slice_str("")) & PERM_READ) == 0)
+		KV_TRY(
+			buf_printf(&u->remarks, "it hears keyspace notifications only for the keys that it may read\n"));
 	return ST_OK;
 }
 

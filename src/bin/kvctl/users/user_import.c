@@ -224,12 +224,17 @@ compare_passwords(UserImport *m, const AclUser *u, Slice shown, const char **res
 	static const char why[] =
 		"kvd has this user already, but its password may not be the one of Redis. If its "
 		"programs cannot log in, run kvctl user passwd NAME --add --password-file FILE";
-	bool is_from_redis = u->passwords == 0;
+	static const char may_be_old[] =
+		"kvd has this user already, and cannot tell whether its password has changed in Redis "
+		"since. If so, run kvctl user del NAME, and import again";
+	bool is_from_redis = false;
 
+	if (u->passwords == 0)
+		return ST_OK;
 	while (shown.len > 0)
 		is_from_redis |= slice_has_suffix(slice_take_until(&shown, '\n'), slice_str("\thashed\tyes"));
 	if (is_from_redis)
-		return ST_OK;
+		return tell(m, u, "", slice_str(may_be_old));
 	return u->password[0].text.data == nullptr ? leave_out(m, u, why, result)
 											   : tell(m, u, "", slice_str(why));
 }
