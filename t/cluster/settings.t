@@ -151,6 +151,8 @@ subtest 'a change that would have no effect is refused' => sub {
 	like(slurp($node->dir . '/kvd.auto.conf'), qr/^memtable_count/m, '... is checked and stored by each node');
 	like($node->kvctl(qw(config set redis_only on))->{err}, qr/cannot change it/, "a client cannot set the launcher's");
 	like(call($node, qw(KVD SETTING port 1)), qr/each node has its own port/, "... and no node's own setting for all");
+	like(call($node, qw(KVD SETTING write_before_rejoin on)), qr/each node has its own/,
+		'... nor a switch for emergencies, which a restore would bring back');
 	$node->stop;
 };
 done_testing;
