@@ -51,11 +51,12 @@ is(join(' ', map { $c->call('EVAL', $slow, 0) } 1 .. 5), '1 2 3 4 5', 'it gets t
 kill 'KILL', @writers;
 waitpid $_, 0 for @writers;
 
-for my $code ('MOVED 1 127.0.0.1:1', 'READONLY x', 'MASTERDOWN x') {
+for my $code ('MOVED 1 127.0.0.1:1', 'READONLY x', 'MASTERDOWN x', 'TRYAGAIN x', 'LOADING x') {
 	is($c->call('EVAL', 'redis.call("incr", "once") return redis.error_reply(ARGV[1])', 0, $code), "ERR $code",
 		"a script's own $code");
 }
-is($c->call(qw(GET once)), 3, '... does not make it run again');
+is($c->call(qw(GET once)), 5, '... does not make it run again');
+is($c->call('EVAL', 'return redis.error_reply("TRYAGAIN x")', 0), 'TRYAGAIN x', 'without a write it may ask for that');
 
 my $listener = client($leader);
 $listener->call(qw(SUBSCRIBE news));
