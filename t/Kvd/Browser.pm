@@ -170,9 +170,9 @@ sub call
 sub visit
 {
 	my ($self, $url) = @_;
-	$self->{loaded} = 0;
-	# On a busy machine the browser may stay at a page, whose requests then keep it from ever being silent.
-	for (1 .. 3) {
+	# A page that reloads itself, as the console does when it loses its login, cancels the way to another one.
+	TRY: for (1 .. 3) {
+		$self->{loaded} = 0;
 		my ($id, $until) = ($self->post('Page.navigate', { url => $url }), time + scaled_timeout(PATIENCE_S));
 		while (($id || !$self->{loaded}) && time < $until) {
 			my $m = $self->message;
@@ -180,6 +180,10 @@ sub visit
 			next if !$m->{id} || $m->{id} != $id;
 			die "Page.navigate: $m->{error}{message}\n" if $m->{error};
 			$id = 0;
+			next if $m->{result}{loaderId};
+			# Only the fragment differed from the present address, so the browser has loaded nothing.
+			$self->visit('about:blank') if $url ne 'about:blank';
+			next TRY;
 		}
 		return $self if !$id && $self->{loaded};
 	}

@@ -180,6 +180,7 @@ subtest 'End' => sub {
 	open_page('clients')->fill('#client-filter', 'job-');
 	$page->shows('#connection-note', qr/^3 connections/, 'three connections');
 	$page->run('document.querySelector("#connection-list [aria-label*=job-quiet]").focus()');
+	$page->shows('#connection-note', qr/keep their places/, 'the list is that of the whole filter, and is held');
 	my $order = sub { join ' ', $page->texts('#connection-list td:nth-child(4)') };
 	my $before = $order->();
 	undef $leaving;

@@ -102,6 +102,7 @@ subtest 'users' => sub {
 	$add->("wide$_", '--no-password', map { $_ . ('p' x 1000) . '=r' } 1 .. 33) for 1, 2;
 	my $first = decode_json(get('/v1/users')->{body});
 	is(join(' ', (map { $_->{name} } @{ $first->{users} }), $first->{next}), 'app boss staff wide1 wide2', 'pages');
+	$page->visit('about:blank'); # an open console would reload itself now
 	$node->kvctl(qw(auth required));
 	$page->log_in('boss', $password{boss});
 	open_page('users');
