@@ -517,10 +517,13 @@ stages = src/tools/run_stages $(BUILD)/logs $(MAKE)
 .PHONY: check-world check-slow test-programs suites suites-quick suites-slow
 test-programs:
 	@$(MAKE) --no-print-directory -j$(JOBS) all $(UNIT_BIN) $(TEST_PROGRAMS) $(sim)/kvsim $(sim)/kvmoves
-suites: CHOSEN = $(TESTS)
+# SHORTER=yes leaves out the suites of t/costly_suites, and says so.
+COSTLY_TESTS = $(if $(SHORTER),$(shell grep '^[a-z]' t/costly_suites))
+suites: CHOSEN = $(filter-out $(COSTLY_TESTS),$(TESTS))
 suites-quick: CHOSEN = $(filter-out $(LEFT_OUT_TESTS),$(TESTS))
 suites-slow: CHOSEN = $(filter $(LEFT_OUT_TESTS),$(TESTS))
 suites suites-quick suites-slow:
+	@$(if $(and $(SHORTER),$(filter suites,$@)),echo 'suites: skipped, the $(words $(COSTLY_TESTS)) of t/costly_suites (SHORTER)')
 	@$(MAKE) --no-print-directory tap TESTS='$(CHOSEN)' PROVE_FLAGS='$(PROVE_FLAGS) --directives --timer'
 check: deps-for-tests
 	@$(stages) test-programs unit-quick suites-quick --beside layers sim-quick
