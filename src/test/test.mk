@@ -523,7 +523,7 @@ suites: CHOSEN = $(filter-out $(COSTLY_TESTS),$(TESTS))
 suites-quick: CHOSEN = $(filter-out $(LEFT_OUT_TESTS),$(TESTS))
 suites-slow: CHOSEN = $(filter $(LEFT_OUT_TESTS),$(TESTS))
 suites suites-quick suites-slow:
-	@$(if $(and $(SHORTER),$(filter suites,$@)),echo 'suites: skipped, the $(words $(COSTLY_TESTS)) of t/costly_suites (SHORTER)')
+	@test $@ != suites || test -z '$(SHORTER)' || echo 'suites: skipped, the $(words $(COSTLY_TESTS)) of t/costly_suites (SHORTER)'
 	@$(MAKE) --no-print-directory tap TESTS='$(CHOSEN)' PROVE_FLAGS='$(PROVE_FLAGS) --directives --timer'
 check: deps-for-tests
 	@$(stages) test-programs unit-quick suites-quick --beside layers sim-quick
