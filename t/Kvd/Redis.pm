@@ -188,8 +188,9 @@ sub answer
 {
 	my ($self) = @_;
 	if ($self->skip_usual(1)) {
-		local $SIG{ALRM} = sub { die "no answer within " . scaled_timeout(PATIENCE_S) . " s\n" };
-		alarm scaled_timeout(PATIENCE_S);
+		my $seconds = scaled_timeout($self->{patience_s} // PATIENCE_S);
+		local $SIG{ALRM} = sub { die "no answer within $seconds s\n" };
+		alarm $seconds;
 		my $whole = eval { $self->skip; 1 };
 		alarm 0;
 		die $@ if !$whole;

@@ -17,7 +17,7 @@ use Kvd::Redis;
 use Kvd::Terminal;
 use Kvd::Test;
 
-use constant { SYNC_MS => 5, WRITES => 600, PATIENCE_S => 120 };
+use constant { SYNC_MS => 5, WRITES => 600, PATIENCE_S => 400 };
 
 my @options = qw(--enable-debug-command yes --rename-command LINDEX secret-name);
 my ($port, $redis_dir) = Kvd::Rdb::start_source(@options) or plan skip_all => 'redis-server 7 is not installed';
@@ -79,8 +79,15 @@ sub findings_are
 	return;
 }
 
-sub send_all { my $c = Kvd::Redis->new($port); return $c->ask(map { ref ? $_ : [split] } @_) }
-sub forget   { return send_all('FLUSHALL', 'CONFIG RESETSTAT') }
+# Redis escapes each byte for its monitor, which takes minutes for 40 MB on a busy machine.
+sub send_all
+{
+	my $c = Kvd::Redis->new($port);
+	$c->{patience_s} = PATIENCE_S;
+	return $c->ask(map { ref ? $_ : [split] } @_);
+}
+
+sub forget { return send_all('FLUSHALL', 'CONFIG RESETSTAT') }
 
 sub write_counts
 {
