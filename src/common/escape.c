@@ -6,6 +6,7 @@
 #include <stdio.h>
 
 #include "common/escape.h"
+#include "common/json_word.h"
 
 size_t
 utf8_length(const uint8_t *p, size_t left)
@@ -32,38 +33,13 @@ utf8_length(const uint8_t *p, size_t left)
 	return n;
 }
 
-/* Eight bytes are checked at once, as one word. */
-#define EACH_BYTE(byte) (UINT64_C(0x0101010101010101) * (byte))
-
-static inline uint64_t
-word_at(const uint8_t *p)
-{
-	uint64_t word;
-
-	memcpy(&word, p, sizeof word);
-	return word;
-}
-
-/* REQUIRES n <= 0x80. */
-static inline bool
-has_byte_below(uint64_t word, uint8_t n)
-{
-	return ((word - EACH_BYTE(n)) & ~word & EACH_BYTE(0x80)) != 0;
-}
-
-static inline bool
-has_byte(uint64_t word, uint8_t byte)
-{
-	return has_byte_below(word ^ EACH_BYTE(byte), 1);
-}
-
 bool
 utf8_valid(Slice b)
 {
 	const uint8_t *p = b.data;
 
 	for (size_t i = 0; i < b.len;) {
-		bool is_ascii = b.len - i >= 8 && (word_at(p + i) & EACH_BYTE(0x80)) == 0;
+		bool is_ascii = b.len - i >= 8 && (get_u64(p + i) & EACH_BYTE(0x80)) == 0;
 		size_t n = is_ascii ? 8 : utf8_length(p + i, b.len - i);
 
 		if (n == 0)
@@ -251,10 +227,13 @@ json_char(Buf *out, uint8_t byte)
 	return buf_append(out, (char[]){ '\\', 'u', '0', '0', HEX_DIGITS[byte >> 4], HEX_DIGITS[byte & 15] }, 6);
 }
 
+/* DEL is escaped here, too, although JSON does not ask for that. */
 static inline bool
 json_escapes_any(uint64_t word)
 {
-	return has_byte_below(word, 0x20) || has_byte(word, '"') || has_byte(word, '\\') || has_byte(word, 0x7f);
+	uint64_t deletes = ((word ^ EACH_BYTE(0x7f)) - EACH_BYTE(1)) & ~word & EACH_BYTE(0x80);
+
+	return (json_mark_escapes(word) | deletes) != 0;
 }
 
 Status
@@ -272,7 +251,7 @@ escape_json(Buf *out, Slice b)
 	while (i < b.len) {
 		size_t start = i;
 
-		while (b.len - i >= 8 && !json_escapes_any(word_at(p + i)))
+		while (b.len - i >= 8 && !json_escapes_any(get_u64(p + i)))
 			i += 8;
 		while (i < b.len && p[i] >= 0x20 && p[i] != '"' && p[i] != '\\' && p[i] != 0x7f)
 			i++;

@@ -10,7 +10,7 @@
 #include <stdlib.h>
 
 #include "common/escape.h"
-#include "json_word.h"
+#include "common/json_word.h"
 #include "types/json_value.h"
 
 /* Up to this many members, comparing all pairs of tags is quicker than sorting. */

@@ -5,7 +5,7 @@
  */
 #include "types/json_value.h"
 
-#include "json_word.h"
+#include "common/json_word.h"
 #include "types/parts.h"
 
 JsonKind

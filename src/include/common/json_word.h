@@ -1,8 +1,8 @@
 /*
  * json_word.h - looks at eight bytes of a JSON string at once. Most of a document's text is in strings.
  */
-#ifndef TYPES_JSON_WORD_H
-#define TYPES_JSON_WORD_H
+#ifndef COMMON_JSON_WORD_H
+#define COMMON_JSON_WORD_H
 
 #include "common/coding.h"
 
