@@ -229,7 +229,7 @@ secret_make_file(const char *path)
 		return status_fail(
 			ST_USAGE,
 			"\"%s\" exists already, and nodes may need what it holds. To change a secret, make another "
-			"file and add its line to this one (doc/users.md)",
+			"file and add its line to this one (doc/setup.md)",
 			path);
 	KV_TRY(proc_random(key, sizeof key));
 	KV_TRY(fs_open(path, FS_CREATE_NEW, &fd));

@@ -48,7 +48,7 @@ warn_plain_text(void)
 
 	if ((peers || shards) && tls_nodes() == TLS_NODES_PLAIN)
 		elog(reached || secret_known() ? LOG_LEVEL_WARNING : LOG_LEVEL_LOG,
-			 "this node talks to other nodes in plain text: %s (doc/users.md)", plain_text_reason());
+			 "this node talks to other nodes in plain text: %s (doc/setup.md)", plain_text_reason());
 }
 
 /* In Redis, port 0 switches TCP off. Whoever names listen_addresses, too, means the port that the system chooses. */

@@ -60,7 +60,7 @@ check_members(UserMode to)
 		st = status_fail(ST_BAD_REQUEST,
 						 "the nodes of this cluster (%s) do not prove to each other who they are, so "
 						 "followers could not forward "
-						 "requests: give all of them a peer_secret_file first (doc/users.md)",
+						 "requests: give all of them a peer_secret_file first (doc/setup.md)",
 						 (const char *) names.data);
 	buf_free(&names);
 	return st;
