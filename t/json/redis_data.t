@@ -58,7 +58,7 @@ subtest 'files' => sub {
 	is(texts($kvd, qw(text cbor new power)), $imported, 'a snapshot and its commands are imported');
 	like(verdict('export', "$file.rdb", @$_), qr/\A2 .*JSON documents.*--for redis-8/s, "a file is refused: @$_")
 		for [], [qw(--for redis-7.4)], [qw(--for valkey-9)];
-	is(verdict('export', "$file.rdb", qw(--for redis-8)), '0 ', '... but Redis 8 loads it');
+	is(verdict('export', "$file.rdb", qw(--for redis-8)), '0 ', '... but not one for Redis 8');
 	for my $options ([], ['--compress']) {
 		must($kvd, [ qw(JSON.SET wide $), '"' . 'w' x 1000 . '"' ]);
 		is(verdict('export', "$file.rdb", '--yes', @$options), '0 ', "an export @$options");
