@@ -78,6 +78,8 @@ obey(const char *word)
 		known = shortcut_hook.unlimited = true;
 	if (strcmp(word, "endless") == 0)
 		known = shortcut_hook.endless = true;
+	if (strcmp(word, "alike-cursors") == 0)
+		known = shortcut_hook.alike_cursors = true;
 	if (strcmp(word, "strict") == 0)
 		known = shortcut_hook.strict = true;
 	for (int s = 0; s < SHORTCUTS; s++)

@@ -69,4 +69,17 @@ is($node->client->stats->{'collection.staged'}, $staged, 'a large write copies n
 is($seen, SIZE, '... and the scan misses nothing');
 is(scalar @{ $r->call(qw(SSCAN live 7 COUNT 500))->[1] }, 3400, 'a cursor that kvd has not made begins anew');
 
+$node->stop;
+{
+	local $ENV{KVD_TEST_PATHS} = 'alike-cursors';
+	$r = Kvd::Redis->new($node->start->port);
+}
+$r->ask(['FLUSHALL'], adding('SSCAN', 'live', 1 .. SIZE), adding('SSCAN', 'fresh', reverse 1 .. SIZE));
+is_deeply([ scan('SSCAN', SIZE / 2, sub { }) ], [ SIZE, 2 ], 'with equal check bits, a scan continues in its own set');
+($seen) = scan('SSCAN', SIZE / 2, sub {
+	return if $_[0] > 1;
+	$r->ask([qw(RENAME fresh live)], [ qw(SSCAN live 0 COUNT), SIZE / 2 ]);
+});
+is($seen, SIZE, '... and notices another one, although a scan of that has the same cursor');
+
 done_testing();

@@ -25,6 +25,8 @@
 #define WAYS 16
 #define SETS (RESP_CURSORS / WAYS)
 #define SHORT_MASK ((UINT64_C(1) << RESP_CURSOR_SHORT_BITS) - 1)
+/* The numbers of notes have this bit, and no cursor has it. */
+#define NOTE_BIT (UINT64_C(1) << 63)
 
 /*
  * One stored position in shared memory. The backend that ends a page of a scan writes all fields. A backend that reads
@@ -91,9 +93,9 @@ checksum(uint64_t number, const char *owner, const uint64_t words[1 + WORDS])
  * one, loses its oldest.
  */
 static CursorSlot *
-slot_to_take(uint64_t number, uint64_t owner_hash)
+slot_to_take(CursorSlot *set, uint64_t latest, uint64_t owner_hash)
 {
-	CursorSlot *set = shared->set[number % SETS], *best = set;
+	CursorSlot *best = set;
 	uint64_t best_rank = 0;
 
 	for (CursorSlot *s = set; s < set + WAYS; s++) {
@@ -104,7 +106,7 @@ slot_to_take(uint64_t number, uint64_t owner_hash)
 			return s;
 		for (int i = 0; i < WAYS && awaited != 0; i++)
 			weight += load_word(&set[i].awaited) == awaited;
-		rank = weight << RESP_CURSOR_SHORT_BITS | ((number - load_word(&s->number)) & SHORT_MASK);
+		rank = weight << RESP_CURSOR_SHORT_BITS | ((latest - load_word(&s->number)) & SHORT_MASK);
 		if (rank > best_rank) {
 			best_rank = rank;
 			best = s;
@@ -141,24 +143,47 @@ unused_number(CursorKind kind)
 	}
 }
 
-uint64_t
-resp_cursor_put(const char *owner, Slice key, CursorKind kind)
+/* `latest` is the newest running number, from which the age of the other slots follows. */
+static void
+store(const char *owner, uint64_t number, uint64_t latest, Slice key)
 {
-	uint64_t words[1 + WORDS] = { key.len }, owner_hash = hash64(owner, strlen(owner), 0) | 1, number;
-	CursorSlot *slot;
+	uint64_t words[1 + WORDS] = { key.len }, owner_hash = hash64(owner, strlen(owner), 0) | 1;
+	CursorSlot *slot = slot_to_take(shared->set[number % SETS], latest, owner_hash);
 
 	KV_ASSERT(key.len <= RESP_CURSOR_KEY_MAX);
 	if (key.len > 0)
 		memcpy(words + 1, key.data, key.len);
-	number = unused_number(kind);
-	slot = slot_to_take(number, owner_hash);
 	store_word(&slot->awaited, owner_hash);
 	store_word(&slot->number, number);
 	store_word(&slot->len, words[0]);
 	for (size_t i = 0; i < WORDS; i++)
 		store_word(&slot->key[i], words[1 + i]);
 	store_word(&slot->checksum, checksum(number, owner, words));
+}
+
+uint64_t
+resp_cursor_put(const char *owner, Slice key, CursorKind kind)
+{
+	uint64_t number = unused_number(kind);
+
+	store(owner, number, number, key);
 	return number;
+}
+
+uint64_t
+resp_cursor_note_number(const char *owner, int database, Slice key, uint64_t cursor)
+{
+	uint64_t seed = hash64(owner, strlen(owner), hash_mix(cursor) + (uint64_t) database);
+
+	return hash64(key.data, key.len, seed) | NOTE_BIT;
+}
+
+void
+resp_cursor_note(const char *owner, uint64_t number, Slice fact)
+{
+	KV_ASSERT((number & NOTE_BIT) != 0);
+	if (slot_of(number) == NULL)
+		store(owner, number, load_word(&shared->next), fact);
 }
 
 Status

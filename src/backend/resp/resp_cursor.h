@@ -41,4 +41,12 @@ uint64_t resp_cursor_put(const char *owner, Slice key, CursorKind kind);
  */
 KV_CHECK Status resp_cursor_get(const char *owner, uint64_t number, Buf *key, bool *known);
 
+/*
+ * A cursor that is a position by itself has no room to name its collection's generation. A *note* records that beside
+ * it. This returns the number of the note on a cursor of one key, under which resp_cursor_get() finds it.
+ */
+uint64_t resp_cursor_note_number(const char *owner, int database, Slice key, uint64_t cursor);
+/* Stores a note, unless there is one with this number: an earlier scan may still need that. */
+void resp_cursor_note(const char *owner, uint64_t number, Slice fact);
+
 #endif

@@ -90,6 +90,8 @@ typedef struct ShortcutHook {
 	bool unlimited;
 	/* The delay of 20 ms for a follower without readers lasts an hour instead. */
 	bool endless;
+	/* The cursors of all collections have the same check bits, as two of them have by chance. */
+	bool alike_cursors;
 } ShortcutHook;
 
 extern ShortcutHook shortcut_hook;

@@ -9,6 +9,7 @@
 #include "backend/identity.h"
 #include "backend/work.h"
 #include "common/integer.h"
+#include "ipc/shortcut.h"
 #include "resp_answer.h"
 #include "resp_cursor.h"
 #include "resp_elements.h"
@@ -41,6 +42,7 @@ typedef struct Cursor {
 /*
  * Programs read cursors into an int, so a cursor normally has 31 bits: the restarts, and the sum of `left` and the
  * generation modulo SHORT_MODULUS. In another generation, that sum almost always gives a slot that does not exist.
+ * For the other cases, the node notes the generation of each such cursor (resp_cursor.h).
  */
 #define SHORT_BITS 28
 #define SHORT_MODULUS ((UINT64_C(1) << SHORT_BITS) - 1)
@@ -71,6 +73,18 @@ left_mask(uint64_t width)
 }
 
 static uint64_t
+short_tag(const Collection *c)
+{
+	return shortcut_hook.alike_cursors ? 0 : c->parts->generation % SHORT_MODULUS;
+}
+
+static Slice
+generation_of(const Collection *c)
+{
+	return slice_of(&c->parts->generation, sizeof c->parts->generation);
+}
+
+static uint64_t
 cursor_number(const Collection *c, Cursor at)
 {
 	uint64_t width = 0, tag = c->parts->generation & ((UINT64_C(1) << WIDTH_SHIFT) - 1);
@@ -78,8 +92,7 @@ cursor_number(const Collection *c, Cursor at)
 	if (at.left == 0)
 		return 0;
 	if (at.by_names || (!at.wide && at.left <= SHORT_LEFT_MAX))
-		return at.restarts << SHORT_BITS |
-			   (1 + (c->parts->generation % SHORT_MODULUS + at.left) % SHORT_MODULUS);
+		return at.restarts << SHORT_BITS | (1 + (short_tag(c) + at.left) % SHORT_MODULUS);
 	while (width < WIDTH_MAX && at.left > left_mask(width))
 		width++;
 	return CURSOR_WIDE_BIT | at.restarts << RESTARTS_SHIFT | width << WIDTH_SHIFT |
@@ -95,8 +108,7 @@ decode_cursor(const Collection *c, uint64_t number, Cursor *at)
 	if (at->wide)
 		at->left = number & left_mask(number >> WIDTH_SHIFT & WIDTH_MAX);
 	else
-		at->left = ((number & SHORT_MODULUS) + SHORT_MODULUS - 1 - c->parts->generation % SHORT_MODULUS) %
-				   SHORT_MODULUS;
+		at->left = ((number & SHORT_MODULUS) + SHORT_MODULUS - 1 - short_tag(c)) % SHORT_MODULUS;
 	at->by_names = !at->wide && at->left - RESP_CURSOR_ELEMENTS_LEAST < RESP_CURSOR_ELEMENTS_SPAN;
 	return cursor_number(c, *at) == number &&
 		   (at->by_names || at->wide || at->left <= 2 * c->count + SHRUNK_SLOTS);
@@ -112,20 +124,24 @@ restarted(const Collection *c, Cursor at)
 }
 
 /*
- * Decodes a cursor that is not 0, or begins again. A stored position is the generation and a name, and *after becomes
- * that name.
+ * Decodes a cursor that is not 0, or begins again. `note` is the number of its note. A stored position is the
+ * generation and a name, and *after becomes that name.
  */
 static Status
-resume(const Collection *c, uint64_t number, Cursor *at, Buf *after)
+resume(const Collection *c, uint64_t number, uint64_t note, Cursor *at, Buf *after)
 {
-	Slice generation = slice_of(&c->parts->generation, sizeof c->parts->generation);
-	bool known = decode_cursor(c, number, at);
+	Slice generation = generation_of(c);
+	bool known = decode_cursor(c, number, at), has_note;
 
 	if (at->by_names && c->type == TYPE_SET)
 		known = false;
 	if (known && at->by_names) {
 		KV_TRY(resp_cursor_get(identity()->user, at->left, after, &known));
 		known = known && slice_has_prefix(slice_buf(after), generation);
+	} else if (known) {
+		KV_TRY(resp_cursor_get(identity()->user, note, after, &has_note));
+		known = !has_note || slice_eq(slice_buf(after), generation);
+		buf_clear(after);
 	}
 	if (!known || (c->type == TYPE_ZSET && !at->by_names)) {
 		buf_clear(after);
@@ -158,6 +174,7 @@ store_name(const Collection *c, Slice name, Cursor *at)
 
 typedef struct Page {
 	RespClient *k;
+	Slice key;
 	Collection *c;
 	RespEachSlot each;
 	RespVisitRow visit_row;
@@ -320,6 +337,12 @@ fill_page(Page *page, uint64_t looks, Cursor *at, Buf *after)
 	return at->by_names ? fill_by_names(page, looks, at, after) : fill_by_slots(page, looks, at);
 }
 
+static uint64_t
+note_number(const Page *page, uint64_t cursor)
+{
+	return resp_cursor_note_number(identity()->user, page->k->database, page->key, cursor);
+}
+
 /* Fills the page that follows the cursor *number, and replaces that by the next one. */
 static Status
 fill_next_page(Page *page, uint64_t looks, uint64_t *number)
@@ -335,10 +358,12 @@ fill_next_page(Page *page, uint64_t looks, uint64_t *number)
 		*number = 0;
 		return resp_walk_elements(c, page->each, put_if_it_matches, page);
 	}
-	st = *number != 0 ? resume(c, *number, &at, &after) : ST_OK;
+	st = *number != 0 ? resume(c, *number, note_number(page, *number), &at, &after) : ST_OK;
 	if (st == ST_OK)
 		st = fill_page(page, looks, &at, &after);
 	*number = cursor_number(c, at);
+	if (st == ST_OK && *number != 0 && !at.by_names)
+		resp_cursor_note(identity()->user, note_number(page, *number), generation_of(c));
 	buf_free(&after);
 	return st;
 }
@@ -346,7 +371,7 @@ fill_next_page(Page *page, uint64_t looks, uint64_t *number)
 Status
 resp_scan_elements(RespClient *k, const RespRequest *r, const RespElements *of)
 {
-	Page page = { .k = k, .budget = { RESP_MATCH_STEPS, count_steps, &k->client } };
+	Page page = { .k = k, .key = r->arg[1], .budget = { RESP_MATCH_STEPS, count_steps, &k->client } };
 	RespScanOptions o = { 0 };
 	char text[INTEGER_TEXT_MAX];
 	size_t head;
