@@ -2,12 +2,13 @@
  * accounts.c - makes the users and the login mode of a running kvd match redis.conf.
  *
  * Redis reads its users from redis.conf at each start, but kvd stores them as data. So kvd-redis-server, the
- * *launcher*, compares the two and sends the differences. An unchanged user is not written, so that the server also
+ * *launcher*, sends what has changed in the lines since it last applied them. What an operator has changed with kvctl
+ * stays until then, so that no start undoes a revocation. An unchanged user is not written, so that the server also
  * starts on a full disk.
  *
  * Users that an operator has added with kvctl must stay. So the launcher keeps a small file, a *marker*, for each user
  * of redis.conf, and removes only marked users. The marker has the salted password hashes (*verifiers*) that were
- * stored last, which show whether a password has changed.
+ * stored last, which show whether a password has changed. A second marker has the permissions that were stored last.
  */
 #include <stdlib.h>
 
@@ -18,6 +19,7 @@
 /* The marker file of the user "default". It also shows that the launcher has set the login mode. */
 #define MARKER_DEFAULT "requirepass"
 #define MARKER_USER "user."
+#define MARKER_PERMISSIONS "permissions."
 /*
  * kvd can require logins only if an administrator exists. If the directives name none, the launcher creates this one,
  * with a random password that it forgets.
@@ -29,6 +31,12 @@ static const char *
 marker_of(const char *name)
 {
 	return strcmp(name, "default") == 0 ? MARKER_DEFAULT : text_of(MARKER_USER "%s", name);
+}
+
+static const char *
+permissions_marker_of(const char *name)
+{
+	return text_of(MARKER_PERMISSIONS "%s", name);
 }
 
 /*
@@ -60,74 +68,141 @@ size_of_verifiers(const Account *a)
 	return SCRAM_SALT + (size_t) a->user.passwords * sizeof(ScramKeys);
 }
 
-/*
- * Returns whether the server, whose description of the user is `shown`, still has the passwords of `a` that the file
- * `marker` records. A password that kvctl has set since then has another salt.
- */
+/* Returns whether the file `marker` records the passwords of `a`. If so, *v gets their verifiers. */
 static bool
-has_passwords(const char *marker, const Account *a, const char *shown)
+is_applied(const char *marker, const Account *a, AclVerifiers *v)
 {
 	bool is_same = false;
-	AclVerifiers v = { 0 };
 	char *stored;
 	size_t len;
 
-	if (fs_read_file(marker, sizeof v, &stored, &len) != ST_OK)
+	if (fs_read_file(marker, sizeof *v, &stored, &len) != ST_OK)
 		return false;
 	if (len == size_of_verifiers(a)) {
-		memcpy(&v, stored, len);
+		memcpy(v, stored, len);
 		if (strcmp(a->name, KEEPER) != 0)
-			acl_derive_keys(&a->user, &v);
-		is_same = secret_equal(&v, stored, len);
+			acl_derive_keys(&a->user, v);
+		is_same = secret_equal(v, stored, len);
 	}
 	free(stored);
-	return is_same && strstr(shown, hex_of(v.salt, sizeof v.salt)) != NULL;
+	return is_same;
+}
+
+/* Does the user's description show these verifiers? A password that kvctl has set has another salt. */
+static bool
+shows_passwords(const char *shown, const AclVerifiers *v)
+{
+	return strstr(shown, hex_of(v->salt, sizeof v->salt)) != NULL;
+}
+
+/* ---- permissions */
+
+/* Sets *differs unless `shown` describes a user with the permissions of `u`. */
+static Status
+compare_permissions(const AclUser *u, const char *shown, bool *differs)
+{
+	AclChanges changes = { 0 };
+	Status st = acl_change_rights(u, slice_str(shown), &changes);
+
+	*differs = shown[0] == '\0' || ARRAY_COUNT(changes.texts) > 0;
+	acl_changes_free(&changes);
+	return st;
+}
+
+/* A full disk must not prevent the start. Without this marker, the next start only applies the line again. */
+static Status
+record_permissions(const char *store, kv_client *c, const char *name)
+{
+	const char *shown;
+
+	KV_TRY(ask(c, KV_USER_SHOW, name, NULL, &shown));
+	if (marker_write(store, permissions_marker_of(name), shown) == ST_OK)
+		return ST_OK;
+	log_line("the next start undoes what kvctl changes in the user %s: %s", name, status_detail());
+	return marker_remove(store, permissions_marker_of(name));
 }
 
 /* ---- users */
 
 /*
- * Sends the changes, if there are any, that make the stored user equal to `u`. It also gets new passwords, unless `v`
- * is NULL.
+ * Sends the changes, if there are any, that make the stored user equal to `u`: new passwords unless `v` is NULL, and
+ * the permissions if `with_permissions` is set.
  */
 static Status
-send_user(kv_client *c, const char *name, const AclUser *u, const char *shown, AclVerifiers *v)
+send_user(kv_client *c, const char *name, const AclUser *u, const char *shown, AclVerifiers *v,
+		  bool with_permissions)
 {
 	bool exists = shown[0] != '\0';
 	AclChanges changes = { 0 };
 	Status st = v != NULL ? acl_change_passwords(u, v, &changes) : ST_OK;
 
-	if (st == ST_OK)
+	if (st == ST_OK && with_permissions)
 		st = acl_change_rights(u, slice_str(shown), &changes);
 	if (st == ST_OK && ARRAY_COUNT(changes.texts) > 0)
 		st = ask(c, exists ? KV_USER_CHANGE : KV_USER_ADD, name, &changes.texts, NULL);
 	if (st == ST_OK && exists && ARRAY_COUNT(changes.texts) > 0)
-		log_line("the user %s differed from the directives, and now has their passwords and permissions",
-				 name);
+		log_line("the user %s differed from the directives, and now has their %s", name,
+				 v == NULL          ? "permissions"
+				 : with_permissions ? "passwords and permissions"
+									: "passwords");
 	acl_changes_free(&changes);
 	return st;
 }
 
-/* Creates or updates a user. Its marker file is written first, so that a later start can always remove the user. */
+/* Logs what a start leaves as kvctl has made it. `v` is NULL if the start sets the passwords. */
 static Status
-store_user(const char *store, kv_client *c, const Account *a)
+explain_kept(const Account *a, const char *shown, const AclVerifiers *v, bool sets_permissions)
 {
-	const char *marker = marker_path(store, marker_of(a->name)), *shown;
+	bool differs;
+
+	KV_TRY(compare_permissions(&a->user, shown, &differs));
+	if (v != NULL && shown[0] == '\0')
+		log_line(
+			"kvctl has deleted the user %s, so it stays deleted until the directives change its password",
+			a->name);
+	else if (v != NULL && !shows_passwords(shown, v))
+		log_line("the user %s keeps the password from kvctl until the directives change its password",
+				 a->name);
+	if (shown[0] != '\0' && differs && !sets_permissions)
+		log_line("the user %s keeps the permissions from kvctl until the directives change its permissions",
+				 a->name);
+	return ST_OK;
+}
+
+/*
+ * Creates or updates a user. With `is_forced` it gets the passwords of `a` even if those have not changed. Its marker
+ * file is written first, so that a later start can always remove the user.
+ */
+static Status
+store_user(const char *store, kv_client *c, const Account *a, bool is_forced)
+{
+	const char *marker = marker_path(store, marker_of(a->name)), *shown, *recorded;
 	Status st = ask(c, KV_USER_SHOW, a->name, NULL, &shown);
-	AclVerifiers v = { 0 }, *renewed = has_passwords(marker, a, shown) ? NULL : &v;
+	AclVerifiers v = { 0 }, *renewed = is_forced || !is_applied(marker, a, &v) ? &v : NULL;
 	AclUser u = a->user;
+	bool sets_permissions;
 
 	if (st != ST_OK && st != ST_NOT_FOUND)
 		return st;
+	KV_TRY(marker_read(store, permissions_marker_of(a->name), &recorded));
+	/* Without the second marker, nothing shows that the stored user ever agreed with this line. */
+	if (recorded[0] == '\0' && !shows_passwords(shown, &v))
+		renewed = &v;
+	KV_TRY(compare_permissions(&u, st == ST_OK ? recorded : "", &sets_permissions));
+	KV_TRY(explain_kept(a, shown, renewed == NULL ? &v : NULL, sets_permissions));
+	if (st == ST_NOT_FOUND && renewed == NULL)
+		return ST_OK;
 	if (!fs_is_file(marker))
 		KV_TRY(fs_replace_file(marker, "", 0));
-	st = send_user(c, a->name, &u, shown, renewed);
+	st = send_user(c, a->name, &u, shown, renewed, sets_permissions);
 	/* A server that is held at the feature level of 0.7 has no grants for channels, and may not need them. */
 	if (st == ST_BAD_REQUEST && acl_drop_channel_grants(&u))
-		st = send_user(c, a->name, &u, shown, renewed);
+		st = send_user(c, a->name, &u, shown, renewed, sets_permissions);
 	if (st != ST_OK)
 		return status_prefix(st, "the user %s", a->name);
-	return renewed == NULL ? ST_OK : fs_replace_file(marker, &v, size_of_verifiers(a));
+	if (renewed != NULL)
+		KV_TRY(fs_replace_file(marker, &v, size_of_verifiers(a)));
+	return sets_permissions ? record_permissions(store, c, a->name) : ST_OK;
 }
 
 static Status
@@ -138,14 +213,17 @@ store_keeper(const char *store, kv_client *c)
 
 	KV_TRY(proc_random(secret, sizeof secret));
 	acl_make_admin(keeper, KEEPER, hex_of(secret, sizeof secret));
-	return store_user(store, c, keeper);
+	return store_user(store, c, keeper, ask(c, KV_USER_SHOW, KEEPER, NULL, NULL) == ST_NOT_FOUND);
 }
 
+/* The second marker goes first, so that a line that comes back counts as new. */
 static Status
-delete_user(kv_client *c, const char *name)
+delete_user(const char *store, kv_client *c, const char *name)
 {
-	Status st = ask(c, KV_USER_SHOW, name, NULL, NULL);
+	Status st;
 
+	KV_TRY(marker_remove(store, permissions_marker_of(name)));
+	st = ask(c, KV_USER_SHOW, name, NULL, NULL);
 	if (st == ST_OK)
 		st = ask(c, KV_USER_DELETE, name, NULL, NULL);
 	return st == ST_NOT_FOUND ? ST_OK : st;
@@ -209,7 +287,7 @@ update_mode(const char *store, kv_client *c, const Accounts *all)
 	KV_TRY(set_mode(c, !all->is_open ? "required" : stays_protected ? "local" : "open"));
 	if (is_wanted(all, "default"))
 		return ST_OK;
-	KV_TRY(delete_user(c, "default"));
+	KV_TRY(delete_user(store, c, "default"));
 	return all->is_open && !stays_protected ? marker_remove(store, MARKER_DEFAULT) : ST_OK;
 }
 
@@ -281,7 +359,7 @@ accounts_apply(const char *store, kv_client *c, AccountsScope scope)
 	for (int admins = 1; admins >= 0; admins--) {
 		for (const Account *a = all.account; a < all.account + all.n; a++)
 			if (a->user.passwords > 0 && acl_is_admin(&a->user) == admins && is_in_scope(a, scope))
-				KV_TRY(store_user(store, c, a));
+				KV_TRY(store_user(store, c, a, scope == ACCOUNTS_DEFAULT));
 		if (admins)
 			KV_TRY(update_mode(store, c, &all));
 	}
@@ -289,7 +367,7 @@ accounts_apply(const char *store, kv_client *c, AccountsScope scope)
 	for (; marked != NULL; marked = marked->next) {
 		if (is_wanted(&all, marked->name) || (strcmp(marked->name, KEEPER) == 0 && needs_keeper(&all)))
 			continue;
-		KV_TRY(delete_user(c, marked->name));
+		KV_TRY(delete_user(store, c, marked->name));
 		KV_TRY(marker_remove(store, marker_of(marked->name)));
 	}
 	return ST_OK;
