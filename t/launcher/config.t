@@ -123,7 +123,7 @@ $kvd->stop;
 
 {
 	my $s = Kvd::Launcher->new($LAUNCHER);
-	my @STOCK = qw(--lua-time-limit 5000 --log-format legacy --syslog-facility daemon);
+	my @STOCK = qw(--lua-time-limit 5000 --log-format legacy --syslog-facility local0);
 	my $value_of = sub { $s->kvctl(qw(config get), @_)->{out} };
 	$s->start(qw(--lua-time-limit 9000 --loglevel warning))->stop;
 	unlike(slurp("$s->{dir}/kvd-data/kvd.auto.conf"), qr/log_level/, 'loglevel does not outlast the launcher');
@@ -195,7 +195,7 @@ subtest 'CONFIG SET leaves alone what kvctl has set' => sub {
 	like(($s->client->ask([qw(AUTH app secret)]))[0], qr/\A-/, '... does not enable another user');
 	like(slurp($ENV{KVD_AUDIT_LOG}), qr/\A(?!.*hidden).*config set\N*requirepass/s, '... and is audited by its name');
 	$s->stop;
-	like($s->start->log, qr/user app differed from the directives/, 'a start says whom it resets');
+	like($s->start->log, qr/user app keeps the permissions from kvctl/, 'a start says what it keeps');
 	like($kvctl->('limit'), qr/\t2\tquota\t/, '... and leaves the quota');
 	unlink "$s->{dir}/dump.rdb";
 	mkdir "$s->{dir}/dump.rdb" or die "cannot block the dump: $!\n";

@@ -90,7 +90,6 @@ KV_CHECK Status parse_events(const Directive *d, Value *v);
 KV_CHECK Status parse_tls_versions(const Directive *d, Value *v);
 KV_CHECK Status parse_log_level(const Directive *d, Value *v);
 KV_CHECK Status parse_log_format(const Directive *d, Value *v);
-KV_CHECK Status parse_facility(const Directive *d, Value *v);
 KV_CHECK Status parse_policy(const Directive *d, Value *v);
 KV_CHECK Status parse_databases(const Directive *d, Value *v);
 KV_CHECK Status parse_script_time(const Directive *d, Value *v);

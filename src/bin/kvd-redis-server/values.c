@@ -156,17 +156,6 @@ parse_log_level(const Directive *d, Value *v)
 	return ST_OK;
 }
 
-/*
- * Parses the syslog facility. An unknown facility counts as "user". Redis refuses it, but release 0.4 started with it.
- */
-Status
-parse_facility(const Directive *d, Value *v)
-{
-	if (index_of_word(d->choices, v->text) < 0)
-		v->text = "user";
-	return parse_choice(d, v);
-}
-
 Status
 parse_policy(const Directive *d, Value *v)
 {
