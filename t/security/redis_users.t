@@ -87,8 +87,6 @@ is_deeply($r->{result},
 	'--accept-more takes the others');
 is($r->{code}, 0, '... with success');
 like($r->{err}, qr/every user of kvd may send the commands that touch no data/, 'the common commands are named');
-like($r->{err}, qr/: sessions: kvd has this user already, and cannot tell whether its password/,
-	'a repeated import does not pass for a change of passwords');
 like($r->{err}, qr/: events: it hears keyspace notifications only for the keys that it may read/,
 	'a listener is told what it misses');
 
@@ -197,12 +195,17 @@ like(as(bus => [ qw(CONFIG GET), split ' ' ]), qr/\A-NOPERM .*monitor/, "... but
 	for 'dir', '*', 'databases bind';
 
 $redis->call(qw(ACL SETUSER reader +@write));
+$redis->call(qw(ACL SETUSER sessions resetpass >newer));
+$redis->call(qw(ACL SETUSER bus >second));
 $redis->call(qw(ACL SETUSER one_database on >x ~* +@all -@admin -select));
 $redis->call(qw(ACL SETUSER selects on >x ~a:* +@read), '(~b:* +@write)');
 $redis->call(qw(ACL SETUSER anybody on nopass ~* +@read));
 $r = import_users('--accept-more', 'selects', '--accept-more', 'anybody');
 like($r->{err}, qr/reader: left out: kvd has a user of this name with other permissions/, 'an existing user stays');
-like(as(reader => [qw(SET k v)]), qr/\A-NOPERM/, '... as it was');
+like($r->{err}, qr/sessions: left out: kvd has this user already, with other passwords/,
+	'a changed password is noticed');
+is("@{ $r->{result} }{qw(bus lua)}", 'left out exists', '... and so is a further one');
+like(as(reader => [qw(SET k v)]), qr/\A-NOPERM/, 'a user that is left out stays as it was');
 like($r->{err}, qr/one_database: more than in Redis: .*all databases/,
 	'a user that is kept from SELECT needs the word');
 like($r->{err}, qr/selects: left out: it has a selector/, 'no word takes a selector');

@@ -19,6 +19,8 @@ bool user_next_change(Reader *changes, Slice *word, Slice *value, Status *st);
  * wrong value, or another error if a limit is exceeded.
  */
 KV_CHECK Status user_change(User *u, Slice changes);
+/* Counts how many of the verifiers in `changes`, each written as password=VERIFIER, the user has. */
+KV_CHECK Status user_count_matches(const User *u, Slice changes, int *matches);
 /* Appends a line `name` TAB WORD TAB VALUE for each property of the user. The keys of passwords are never shown. */
 KV_CHECK Status user_describe(const char *name, const User *u, Buf *out);
 

@@ -5,12 +5,12 @@
  * So the properties of the translated user are written as changes, and compared with those lines. An unchanged user
  * needs no write.
  */
+#include <stdlib.h>
+
 #include "acl_internal.h"
 #include "common/escape.h"
 #include "common/slice_take.h"
 #include "port/proc.h"
-
-#define HMAC_BLOCK_BYTES 64
 
 void
 acl_changes_free(AclChanges *c)
@@ -47,24 +47,69 @@ static bool
 is_hashed(const AclUser *u)
 {
 	for (int i = 0; i < u->passwords; i++)
-		if (u->password[i].text.data == nullptr || u->password[i].text.len > HMAC_BLOCK_BYTES)
+		if (u->password[i].text.data == nullptr || u->password[i].text.len > SHA256_BLOCK)
 			return true;
 	return false;
 }
 
-void
-acl_derive_keys(const AclUser *u, AclVerifiers *v)
+static void
+derive_keys(const AclUser *u, bool from_hashes, uint32_t rounds, AclVerifiers *v)
 {
 	uint8_t salted[SHA256_SIZE];
 
 	for (int i = 0; i < u->passwords; i++) {
 		const AclPassword *p = &u->password[i];
 
-		scram_salt(is_hashed(u) ? slice_of(p->hash, sizeof p->hash) : p->text, slice_of(v->salt, SCRAM_SALT),
-				   SCRAM_ROUNDS_TYPED, salted);
+		scram_salt(from_hashes ? slice_of(p->hash, sizeof p->hash) : p->text, slice_of(v->salt, SCRAM_SALT),
+				   rounds, salted);
 		scram_keys(salted, &v->keys[i]);
 	}
 	secret_wipe(salted, sizeof salted);
+}
+
+void
+acl_derive_keys(const AclUser *u, AclVerifiers *v)
+{
+	derive_keys(u, is_hashed(u), SCRAM_ROUNDS_TYPED, v);
+}
+
+Status
+acl_take_salt(const char *shown, uint32_t *rounds, uint8_t salt[SCRAM_SALT])
+{
+	const char *at = shown != nullptr ? strstr(shown, "\tsalt\t") : nullptr, *hex;
+
+	if (at == nullptr)
+		return status_fail(ST_USAGE, "the user has no password yet, so a second one cannot be added");
+	*rounds = (uint32_t) strtoul(at + 6, nullptr, 10);
+	hex = strchr(at, ',');
+	for (int i = 0; i < SCRAM_SALT; i++) {
+		int high = hex != nullptr ? hex_digit(hex[1 + 2 * i]) : -1,
+			low = high >= 0 ? hex_digit(hex[2 + 2 * i]) : -1;
+
+		if (low < 0)
+			return status_fail(ST_PROTOCOL, "the server's answer has no salt of the user's password");
+		salt[i] = (uint8_t) (high << 4 | low);
+	}
+	return ST_OK;
+}
+
+Status
+acl_compare_passwords(const AclUser *u, const char *shown, AclChanges *c)
+{
+	bool from_hashes = strstr(shown, "\thashed\t") != nullptr;
+	char verifier[SCRAM_VERIFIER_TEXT];
+	uint32_t rounds = 0;
+	AclVerifiers v;
+
+	if (strstr(shown, "\tsalt\t") == nullptr || (!from_hashes && is_hashed(u)))
+		return ST_OK;
+	KV_TRY(acl_take_salt(shown, &rounds, v.salt));
+	derive_keys(u, from_hashes, rounds, &v);
+	for (int i = 0; i < u->passwords; i++) {
+		scram_verifier_text(rounds, v.salt, &v.keys[i], verifier);
+		KV_TRY(add_change(c, "password", slice_str(verifier), ""));
+	}
+	return ST_OK;
 }
 
 Status

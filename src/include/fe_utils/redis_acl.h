@@ -99,6 +99,13 @@ typedef struct AclVerifiers {
 } AclVerifiers;
 /* Computes v->keys with v->salt. REQUIRES that the user has at most two passwords. */
 void acl_derive_keys(const AclUser *u, AclVerifiers *v);
+/* Reads the rounds and the salt of a stored password from the server's description of its user. */
+KV_CHECK Status acl_take_salt(const char *shown, uint32_t *rounds, uint8_t salt[SCRAM_SALT]);
+/*
+ * Adds the verifiers that the stored user has if it has the passwords of `u`, for the server to compare. Adds none if
+ * that user has no password, or if `u` has only Redis' hash of one that is not stored by that hash.
+ */
+KV_CHECK Status acl_compare_passwords(const AclUser *u, const char *shown, AclChanges *c);
 /* Makes new verifiers, and adds the changes that store them. */
 KV_CHECK Status acl_change_passwords(const AclUser *u, AclVerifiers *v, AclChanges *c);
 /*

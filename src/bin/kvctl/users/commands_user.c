@@ -13,6 +13,7 @@
 #include "common/scram.h"
 #include "common/sha256.h"
 #include "common/user.h"
+#include "fe_utils/redis_acl.h"
 #include "kvctl.h"
 #include "password_use.h"
 #include "port/clock.h"
@@ -254,27 +255,6 @@ hash_text(const char *text, uint8_t hash[SHA256_SIZE])
 	sha256_end(&h, hash);
 }
 
-/* Reads the rounds and the salt of the user's existing password from the server's line NAME TAB salt TAB ROUNDS,HEX. */
-static Status
-take_salt(const char *shown, uint32_t *rounds, uint8_t salt[SCRAM_SALT])
-{
-	const char *at = shown != NULL ? strstr(shown, "\tsalt\t") : NULL, *hex;
-
-	if (at == NULL)
-		return status_fail(ST_USAGE, "the user has no password yet, so a second one cannot be added");
-	*rounds = (uint32_t) strtoul(at + 6, NULL, 10);
-	hex = strchr(at, ',');
-	for (int i = 0; i < SCRAM_SALT; i++) {
-		int high = hex != NULL ? hex_digit(hex[1 + 2 * i]) : -1,
-			low = high >= 0 ? hex_digit(hex[2 + 2 * i]) : -1;
-
-		if (low < 0)
-			return status_fail(ST_PROTOCOL, "the server's answer has no salt of the user's password");
-		salt[i] = (uint8_t) (high << 4 | low);
-	}
-	return ST_OK;
-}
-
 /*
  * Adds the change for a new password. It is read from --password-file, or typed by a user who changes their own, or
  * else generated. `password` gets a generated one, to be shown, and is otherwise empty.
@@ -289,7 +269,7 @@ add_password(Changes *c, const Args *a, const char *shown, char password[PASSWOR
 	Status st;
 
 	if (beside)
-		KV_TRY(take_salt(shown, &rounds, salt));
+		KV_TRY(acl_take_salt(shown, &rounds, salt));
 	else
 		KV_TRY(proc_random(salt, sizeof salt));
 	KV_TRY(typed ? read_password(file != NULL ? file->data : "-", password) : random_text(password));

@@ -198,45 +198,64 @@ is_accepted(const UserImport *m, const AclUser *u)
 }
 
 static Status
-add_user(UserImport *m, const AclUser *u, const char *name, AclChanges *c)
+send_changes(UserImport *m, int action, const char *name, const AclChanges *c, kv_value *answer)
 {
 	ARRAY_OF(kv_bytes) texts = {};
-	AclVerifiers v;
-	Status st = acl_change_passwords(u, &v, c);
+	Status st = ST_OK;
 
 	for (size_t i = 0; i < ARRAY_COUNT(c->texts) && st == ST_OK; i++)
 		st = buf_append(&texts.buf, &(kv_bytes){ c->texts.items[i].data, c->texts.items[i].len },
 						sizeof(kv_bytes));
 	if (st == ST_OK)
-		st = (Status) kv_user(m->client, KV_USER_ADD, name, texts.items, ARRAY_COUNT(texts),
-							  (int) m->ctl->timeout_ms, nullptr);
+		st = (Status) kv_user(m->client, action, name, texts.items, ARRAY_COUNT(texts),
+							  (int) m->ctl->timeout_ms, answer);
 	buf_free(&texts.buf);
+	return st;
+}
+
+static Status
+add_user(UserImport *m, const AclUser *u, const char *name, AclChanges *c)
+{
+	AclVerifiers v;
+	Status st = acl_change_passwords(u, &v, c);
+
+	if (st == ST_OK)
+		st = send_changes(m, KV_USER_ADD, name, c, nullptr);
 	return st == ST_OK ? st : status_prefix(st, "cannot add the user %s", name);
 }
 
-/*
- * No stored password can be read back. Only an import stores one by Redis' hash, so any other may be kvd's own, such as
- * that of the set-up's admin. If the line has the text, it may also be from an earlier import.
- */
-static Status
-compare_passwords(UserImport *m, const AclUser *u, Slice shown, const char **result)
+static bool
+has_number(const char *shown, const char *word, int n)
 {
-	static const char why[] =
+	char line[32];
+
+	(void) snprintf(line, sizeof line, "\t%s\t%d\n", word, n);
+	return strstr(shown, line) != nullptr;
+}
+
+/* Leaves the user out unless kvd has exactly its passwords. No stored one can be read back, so the server compares. */
+static Status
+compare_passwords(UserImport *m, const AclUser *u, const char *name, const char *shown, const char **result)
+{
+	static const char unknown[] =
 		"kvd has this user already, but its password may not be the one of Redis. If its "
 		"programs cannot log in, run kvctl user passwd NAME --add --password-file FILE";
-	static const char may_be_old[] =
-		"kvd has this user already, and cannot tell whether its password has changed in Redis "
-		"since. If so, run kvctl user del NAME, and import again";
-	bool is_from_redis = false;
+	static const char other[] =
+		"kvd has this user already, with other passwords. To replace it, run kvctl user del first";
+	kv_value answer = {};
+	AclChanges c = {};
+	Status st = acl_compare_passwords(u, shown, &c);
+	bool compares = st == ST_OK && ARRAY_COUNT(c.texts) > 0,
+		 is_equal = has_number(shown, "passwords", u->passwords);
 
-	if (u->passwords == 0)
-		return ST_OK;
-	while (shown.len > 0)
-		is_from_redis |= slice_has_suffix(slice_take_until(&shown, '\n'), slice_str("\thashed\tyes"));
-	if (is_from_redis)
-		return tell(m, u, "", slice_str(may_be_old));
-	return u->password[0].text.data == nullptr ? leave_out(m, u, why, result)
-											   : tell(m, u, "", slice_str(why));
+	if (compares && (st = send_changes(m, KV_USER_SHOW, name, &c, &answer)) == ST_OK)
+		is_equal &= has_number(answer.data, "matches", u->passwords);
+	acl_changes_free(&c);
+	kv_value_free(&answer);
+	KV_TRY(st);
+	if (!compares && u->passwords > 0)
+		return leave_out(m, u, unknown, result);
+	return is_equal ? ST_OK : leave_out(m, u, other, result);
 }
 
 static Status
@@ -262,7 +281,7 @@ store_user(UserImport *m, const AclUser *u, const char **result)
 			"kvd has a user of this name with other permissions. To replace it, run kvctl user del first",
 			result);
 	else if (st == ST_OK)
-		st = compare_passwords(m, u, slice_of(shown.data, shown.len), result);
+		st = compare_passwords(m, u, name, shown.data, result);
 	acl_changes_free(&c);
 	kv_value_free(&shown);
 	return st;
