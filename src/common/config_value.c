@@ -197,9 +197,6 @@ parse_enum(const Setting *s, const char *text, int64_t *out)
 {
 	Slice word;
 
-	/* The files and the stored settings of 0.7 may have this value, which closed only some clients. */
-	if (s->offset == offsetof(Config, redis_outage) && same_word(slice_str("auto"), text, strlen(text)))
-		text = "close";
 	for (int i = 0; (word = choice(s->choices, i)).data != NULL; i++) {
 		if (same_word(word, text, strlen(text))) {
 			*out = i;

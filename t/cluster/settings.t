@@ -50,6 +50,14 @@ subtest 'nodes that are there, away, and new' => sub {
 
 	like(outcome($absent->kvctl(qw(config set script_timeout 4s))), qr/\A4 .*config set --all/,
 		'one node cannot differ');
+	my $conf = $absent->dir . '/kvd.conf';
+	my $lines = slurp($conf);
+	spew($conf, "${lines}script_timeout = 4s\n");
+	like(outcome($absent->kvctl(qw(config reload))), qr/\A4 .*kvd.conf:\d+: the cluster's value of script_timeout/,
+		'... nor by a line of its file');
+	ok(poll_until(sub { $absent->log =~ /WARNING.*script_timeout overrides this line/ }), '... which its log names');
+	is($absent->kvctl(qw(config reload))->{code}, 0, '... and which fails no later reload');
+	spew($conf, $lines);
 	is($leader->kvctl(qw(config set --all reserved_connections 5))->{code}, 0, 'a setting that needs a restart');
 	like(setting($follower, 'reserved_connections'), qr/ pending\z/, '... waits for one');
 	$cluster->stop_node($follower);

@@ -48,6 +48,8 @@ $s2->{standby}->stop;
 $r = config(qw(set --all script_timeout 9s));
 like("$r->{code} $r->{out}", qr/\A0 .*^s2\/n3\t\tnot reached/ms, 'a node that is down is named');
 is(values_of('script_timeout', @nodes[ 0, 5 ]), '9s 9s', '... and the others have the value');
+$r = config(qw(reset --all script_timeout));
+like("$r->{code} $r->{err}", qr/\A3 .*s2\/n3: .*may keep one of its own/s, 'a reset cannot finish there, and says so');
 $r = config(qw(set --all leader_priority 0 --yes));
 like("$r->{code} $r->{err}", qr/\A3 .*s2\/n3: /s, 'a setting that each node stores for itself fails there');
 $_->stop('immediate') for @{ $s2->{voters} };

@@ -125,6 +125,12 @@ ask_node(void *arg, const char *name, kv_client *node, Status st)
 	Round *r = arg;
 	Table row;
 
+	if (st != ST_OK && r->is_stored && r->action == ACTION_RESET) {
+		fail_at(r, name,
+				status_prefix(st, "the cluster's value is removed, but this node may keep one of its own, so "
+								  "repeat the command when it is back"));
+		return;
+	}
 	if (st != ST_OK && r->is_stored) {
 		put_row(r, name, &(Table){ .cell = { [VALUE] = "", [SOURCE] = "not reached", [RESTART] = "" } });
 		return;
