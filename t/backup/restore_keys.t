@@ -103,6 +103,13 @@ say_why('after FLUSHALL, while clients have written some keys anew');
 	is($keys->() . ' ' . $c->call(qw(LLEN p:list)), 'elsewhere p:list p:timed 5000', 'load --database');
 	cmp_ok($c->call(qw(TTL p:timed)), '>', 0, '... and the TTL has survived both');
 	is($other->kvctl(qw(count --prefix p:))->{out}, "1\n", 'neither has touched database 0');
+
+	$c->ask([qw(SELECT 0)], [ qw(RPUSH q:list), ('x' x 100) x 20_000 ]);
+	$other->kvctl('backup', $backups, '-D', $other->dir);
+	$c->call(qw(DEL q:list));
+	$other->kvctl(qw(limit set q: --quota 500kB));
+	like($other->kvctl('restore', $backups, qw(--prefix q: --missing))->{err}, qr/"q:list": it may be incomplete/,
+		'a failure inside a collection names the key that a second run would skip');
 	$other->stop;
 }
 

@@ -423,6 +423,10 @@ batch_copy_collection(RedisBatch *b, kv_iter *it, const kv_item *item, int datab
 		st = filling_add(&f, &next);
 	if (st == ST_NOT_FOUND)
 		st = filling_end(&f, expiry);
+	/* A second run would take the part for a key that a client has written. */
+	if (st != ST_OK && b->if_absent && f.begun && !f.left)
+		st = name_key(key,
+					  status_prefix(st, "it may be incomplete, so delete it before you repeat the command"));
 	kv_elements_free(elements);
 	buf_free(&f.items);
 	return st;
