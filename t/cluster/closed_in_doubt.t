@@ -10,7 +10,9 @@ use warnings;
 use Test::More;
 use FindBin;
 use lib "$FindBin::Bin/..";
+use Time::HiRes qw(sleep);
 use Kvd::Cluster;
+use Kvd::Gateway;
 use Kvd::Redis;
 use Kvd::StopPoint;
 use Kvd::Test;
@@ -93,7 +95,7 @@ subtest 'a borrowed backend ends during a write' => sub {
 
 subtest 'no leader in time' => sub {
 	my %node = roles();
-	my %clients = map { my $node = $node{$_}; ($_ => [ map { worker($node) } 1 .. 10 ]) } keys %node;
+	my %clients = map { my $node = $node{$_}; ($_ => [ map { worker($node) } 1 .. 11 ]) } keys %node;
 	my %killed = map { ($_ => $clients{$_}[4]->call(qw(CLIENT ID))) } keys %node;
 	$clients{leader}[0]->call(RPUSH => "jobs:$_", qw(last first)) for keys %node;
 	$clients{$_}[6]->ask(['MULTI'], [ ZADD => "index:$_", 1, 'job' ], [ HSET => "taken:$_", qw(job 1) ]) for keys %node;
@@ -108,6 +110,7 @@ subtest 'no leader in time' => sub {
 		send_lines($killed, "DECR $role");
 		send_lines($clients{$role}[6], 'EXEC');
 		send_lines($clients{$role}[7], "SADD bindings:$role queue");
+		send_lines($clients{$role}[10], "ZADD scores:$role INCR 1 member");
 		send_lines($clients{$role}[8], 'MULTI', "ZREM index:$role other", "HDEL taken:$role other", 'EXEC');
 		send_lines($clients{$role}[9], 'MULTI', "SETEX celery-task-meta-$role 600 done",
 			"PUBLISH celery-task-meta-$role done", 'EXEC');
@@ -123,6 +126,7 @@ subtest 'no leader in time' => sub {
 	for my $role (sort keys %node) {
 		my ($single, $pipeline, undef, $later) = @{ $clients{$role} };
 		like(answers($single, 1), qr/\A$UNKNOWN/, "$role: a worker's write gets the error");
+		like(answers($clients{$role}[10], 1), qr/\A$UNKNOWN/, "$role: so does one that an option makes count");
 		like(answers($pipeline, 3), qr/\A$UNKNOWN-ERR not done: .*\n$UNKNOWN/,
 			"$role: so does each write of a pipeline");
 		is(answers($later, 1), 'closed', "$role: a write that has done nothing still closes a worker");
@@ -137,6 +141,26 @@ subtest 'no leader in time' => sub {
 	unlike(answers($clients{$_}[8], 4), qr/^-/m, "$_: nor does one whose MULTI comes together with its EXEC")
 		for sort keys %node;
 	unlike(answers($clients{$_}[9], 4), qr/^-/m, "$_: nor does one that stores a job's result") for sort keys %node;
+};
+
+subtest 'a library gives up while its first write waits' => sub {
+	my %node = roles();
+	my $gateway = Kvd::Gateway->new('gw', $cluster)->start->wait_ready;
+	my ($c, $observer, @followers) = (worker($gateway), $gateway->redis, $cluster->followers);
+	my $id = $c->call(qw(CLIENT ID));
+	my $stepped_down = sub { scalar(() = $node{leader}->log =~ /no longer leads/g) };
+	my $before = $stepped_down->();
+	$cluster->stop($_) for @followers;
+	send_lines($c, 'HSET waits f 1');
+	poll_until(sub { $stepped_down->() > $before }, 60, sub { "the leader to step down:\n" . $node{leader}->log });
+	send_lines($c, 'INCR behind');
+	sleep 0.5;    # A close within 200 ms of a request does not count as a timeout.
+	close $c->socket;
+	$cluster->cont($_) for @followers;
+	$cluster->wait_settled;
+	poll_until(sub { $observer->call(qw(CLIENT LIST)) !~ /^id=$id /m }, 60, 'the connection to end');
+	is(Kvd::Redis->new($cluster->wait_leader->port)->call(qw(INCR behind)), 1, 'the write behind it is dropped');
+	$gateway->stop;
 };
 
 subtest 'a node stops' => sub {

@@ -11,6 +11,7 @@
 #include "commands/resp_key_specs.h"
 #include "resp_multi.h"
 #include "resp_outage.h"
+#include "syntax/resp_word.h"
 
 /* An element of RespClient.earlier_states: the connection before a request that has changed it. */
 typedef struct EarlierState {
@@ -90,10 +91,29 @@ is_celery_result(const RespRequest *r)
 	return false;
 }
 
+static bool
+is_option(Slice word)
+{
+	static const char *const options[] = { "nx", "xx", "gt", "lt", "ch", "incr" };
+
+	for (size_t i = 0; i < sizeof options / sizeof *options; i++)
+		if (resp_is_word(word, options[i]))
+			return true;
+	return false;
+}
+
+/* Options follow the key, or come last. Data that looks like one only shortens the wait. */
+bool
+resp_rerun_is_idempotent(const RespRequest *r)
+{
+	return (r->command->flags & RESP_IDEMPOTENT) != 0 &&
+		   (r->n < 4 || (!is_option(r->arg[2]) && !is_option(r->arg[r->n - 1])));
+}
+
 bool
 resp_rerun_is_idempotent_in_multi(const RespRequest *r)
 {
-	return (r->command->flags & RESP_IDEMPOTENT) != 0 || is_celery_result(r);
+	return resp_rerun_is_idempotent(r) || is_celery_result(r);
 }
 
 /*

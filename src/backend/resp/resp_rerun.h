@@ -27,11 +27,15 @@ void resp_rerun_set_limit_for_request(RespClient *k, const RespRequest *r);
 /* Returns true if the request takes or releases the lock under which Celery returns unacknowledged jobs. */
 bool resp_rerun_is_celery_lock(const RespRequest *r);
 
+/* Returns true for a command with RESP_IDEMPOTENT, unless an option makes a second run count or answer otherwise. */
+bool resp_rerun_is_idempotent(const RespRequest *r);
+
 /* Returns true if no harm is added when a library gives up a long wait for the request, and repeats it. */
 static inline bool
 resp_rerun_may_wait(const RespRequest *r)
 {
-	return (r->command->flags & (RESP_IDEMPOTENT | RESP_POPS)) != 0 || resp_rerun_is_celery_lock(r);
+	return (r->command->flags & RESP_POPS) != 0 || resp_rerun_is_idempotent(r) ||
+		   resp_rerun_is_celery_lock(r);
 }
 
 /* Returns true if no harm is done when a library repeats a MULTI with this request, whose arity has been checked. */
