@@ -249,8 +249,10 @@ sub check_shard_that_is_down
 		[ qr/QUEUED\r\n$unknown[^-]*\*2[^-]*-ERR not done/,
 			map { ('MULTI', (map {"SET $_ 1"} @$_), 'EXEC') } [ $A, $B ], [ $A, $C ], [ $B, "${B}1" ] ],
 		[ qr/\A$unknown$unknown/, ('PUBLISH c m') x 2 ]);
-	$leaders[1]->stop;
 	my @sent = map { ([ client($follower), @$_ ], [ client($leaders[2]), @$_ ]) } @cases;
+	# With open connections to all shards, the deadlines of the parts end at the same moment.
+	$_->[0]->call(MSET => map { ($_, 1) } @in) for @sent;
+	$leaders[1]->stop;
 	$_->[0]->send_bytes(join '', map { Kvd::Redis::encoded(split ' ') } @$_[ 2 .. $#$_ ]) for @sent;
 	for my $case (@sent) {
 		my ($c, $expected, @requests) = @$case;

@@ -576,18 +576,20 @@ go_on(Relay *r, const RelayKind *kind)
 {
 	int was = r->next;
 	bool sends = r->sent < r->send_to;
-	bool ok = wait_for_socket(r, CONN_READ | (sends ? CONN_WRITE : 0), &r->deadline_ns);
+	bool in_time = wait_for_socket(r, CONN_READ | (sends ? CONN_WRITE : 0), &r->deadline_ns);
+	bool ok = !sends || (in_time && send_requests(r, slice_buf(&r->requests), &r->sent, r->send_to));
 
-	if (ok && sends)
-		ok = send_requests(r, slice_buf(&r->requests), &r->sent, r->send_to);
-	/* Answers that have arrived count, even if the connection has closed after them. */
+	/*
+	 * Answers that have arrived count, even if the connection has closed after them, or if the wait for another relay
+	 * has used up the time.
+	 */
 	if (ok) {
 		size_t had = r->in.len - r->in_at;
 		bool lives = relay_receive(r);
 
 		ok = r->in.len - r->in_at > had
 				 ? take_answers(r, kind) && lives
-				 : lives && !is_abandoned(r, r->next, r->heard_ns) && !stops_waiting(r);
+				 : in_time && lives && !is_abandoned(r, r->next, r->heard_ns) && !stops_waiting(r);
 	}
 	if (!ok || r->next == r->end) {
 		end_exchange(r, kind);
