@@ -15,6 +15,7 @@ use Kvd::Cluster;
 use Kvd::Gateway;
 use Kvd::Redis;
 use Kvd::Shards;
+use Kvd::StopPoint;
 use Kvd::Test;
 
 my $cluster = Kvd::Cluster->new(spare => 1, proxy => 0, election => 1000, steady => 1)->start;
@@ -97,6 +98,34 @@ subtest 'CONFIG SET' => sub {
 	$cluster->wait_settled;
 };
 
+subtest 'CONFIG SET meets others, a failover, and a broken file' => sub {
+	$leader = $cluster->wait_leader;
+	($follower, my $other) = $cluster->followers;
+	my @clients = map { Kvd::Redis->new($leader->port) } 1 .. 40;
+	$_->send_bytes(Kvd::Redis::encoded(qw(CONFIG SET slowlog-max-len 79))) for @clients;
+	is(join('', map { $_->answer } @clients), "+OK\r\n" x @clients, 'many clients set the same value at once');
+
+	my $c = Kvd::Redis->new($follower->port);
+	my $point = Kvd::StopPoint->new(insert => 'any');
+	$c->send_bytes(Kvd::Redis::encoded(qw(CONFIG SET slowlog-max-len 80 latency-monitor-threshold 80)));
+	$point->pid;
+	$cluster->kill9($leader);
+	$point->release;
+	is($c->answer, "+OK\r\n", 'a change outlasts its leader');
+	is(join(', ', map { setting($follower, $_) } qw(slow_log_length latency_event_time)),
+		'80 cluster no, 80ms cluster no', '... with each parameter');
+	$cluster->start_node($leader);
+	$cluster->wait_settled;
+
+	my $conf = $other->dir . '/kvd.conf';
+	my $lines = slurp($conf);
+	spew($conf, "${lines}memroy = 1GB\n");
+	like(outcome($cluster->kvctl(qw(config set --all slow_log_length 81))), qr/\A4 .*memroy/s,
+		'a node that cannot take a value fails the command');
+	spew($conf, $lines);
+	is($other->kvctl(qw(config reload))->{code}, 0, '... until its file is mended');
+};
+
 sub ends_when_idle
 {
 	my $idle = $gateway->redis;
@@ -128,7 +157,7 @@ subtest 'a restore, which then grows into shards' => sub {
 	call($shard, qw(CONFIG SET slowlog-max-len 1));
 	poll_until(sub { $node->kvctl(qw(shard add s2), '127.0.0.1:' . $shard->port)->{code} == 0 }, 60, 'a second shard');
 	comes_to_have($shard, 'script_timeout', '8s cluster no', 'a new shard gets the values');
-	is(setting($shard, 'slow_log_length'), '78 cluster no', '... in place of those that it had');
+	is(setting($shard, 'slow_log_length'), '81 cluster no', '... in place of those that it had');
 	is(call($shard, qw(CONFIG SET slowlog-max-len 79)), 'OK', 'CONFIG SET at that shard');
 	is(setting($_, 'slow_log_length'), '79 cluster no', '... holds at ' . $_->name) for $node, $shard;
 	$_->stop for $node, $shard;

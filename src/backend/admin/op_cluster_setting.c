@@ -27,8 +27,9 @@ op_cluster_has_settings(void)
 	return !config.redis_only && kvstore_level_of_all_shards() >= LEVEL_CLUSTER_SETTINGS;
 }
 
+/* `is_retry` says that another change has just been committed, so the stored value is no deposed leader's. */
 static Status
-try_change(const char *name, const char *value, Stored *stored, Buf *next)
+try_change(const char *name, const char *value, bool is_retry, Stored *stored, Buf *next)
 {
 	Slice text;
 	Change ch;
@@ -37,6 +38,9 @@ try_change(const char *name, const char *value, Stored *stored, Buf *next)
 	KV_TRY(cluster_settings_text(slice_buf(&stored->value), &text));
 	KV_TRY(buf_set(next, slice_str(CLUSTER_SETTINGS_NONE)));
 	KV_TRY(config_cluster_change(text, name, value, next));
+	/* Many copies of a program set the same value when they start. */
+	if (is_retry && slice_eq(slice_buf(next), slice_buf(&stored->value)))
+		return ST_OK;
 	KV_TRY(change_begin(&ch, my_client, WRITE_MS));
 	KV_TRY(change_add(&ch, OP_PUT, cluster_settings_key(), slice_buf(next), stored->version));
 	/* This write is allowed on a full disk, because a setting may be the way out. */
@@ -65,7 +69,7 @@ cluster_setting_change(const char *name, const char *value)
 						   LEVEL_CLUSTER_SETTINGS);
 	KV_TRY(shards_take_shared_change(WRITE_MS));
 	for (int i = 0; i < CHANGE_TRIES && st == ST_CONDITION_FAILED; i++)
-		st = try_change(name, value, &stored, &next);
+		st = try_change(name, value, i > 0, &stored, &next);
 	stored_free(&stored);
 	buf_free(&next);
 	if (st == ST_CONDITION_FAILED)

@@ -435,6 +435,7 @@ set_own_pairs(RespClient *k, const RespRequest *r, const LauncherPairs *directiv
 	*refused = true;
 	for (int i = 2; i < r->n; i += 2) {
 		size_t at = place_of(r->arg[i]);
+		Status st;
 
 		if (is_launchers(directives, r->arg[i]))
 			continue;
@@ -443,7 +444,12 @@ set_own_pairs(RespClient *k, const RespRequest *r, const LauncherPairs *directiv
 			return resp_error(k, "ERR Unknown option or number of arguments for CONFIG SET - '%s'",
 							  status_detail());
 		}
-		if (address_hide_in_status(set_pair(k, r, i, at, only_check)) != ST_OK)
+		st = address_hide_in_status(set_pair(k, r, i, at, only_check));
+		if (st != ST_OK && !only_check && i > 2)
+			st = status_prefix(ST_OUTCOME_UNKNOWN, "the parameters before %s are set", name_at(at));
+		if (st == ST_OUTCOME_UNKNOWN || st == ST_NOT_LEADER)
+			return resp_refuse(k, st);
+		if (st != ST_OK)
 			return resp_error(k, "ERR CONFIG SET failed (possibly related to argument '%s') - %s",
 							  name_at(at), status_detail());
 	}

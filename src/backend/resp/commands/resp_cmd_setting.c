@@ -12,16 +12,17 @@
 #include "backend/shards.h"
 #include "cluster/resp_forward.h"
 #include "cluster/resp_shards.h"
+#include "backend/sleep.h"
 #include "common/config.h"
 #include "common/redis_wire.h"
 #include "common/slice_take.h"
+#include "port/clock.h"
 #include "replication/replstate.h"
 #include "resp_answer.h"
 #include "shard/coordinator.h"
 
 #define NAME_TEXT 64
-/* How often a change is sent again because this node has become the leader meanwhile. */
-#define TRIES 3
+#define RETRY_PAUSE_US 50000
 
 /* Sends the change to another node. Sets *elected if nothing was done, because this node leads now. */
 static Status
@@ -40,27 +41,49 @@ pass_on(RespClient *k, RouteDestination to, const char *name, const char *value,
 		return st;
 	if (!slice_has_prefix(answer, slice_str("-")))
 		return status_fail(ST_BUSY, "the feature level is just rising: try again");
+	error = slice_after(slice_take_until(&answer, '\r'), 1);
+	st = redis_failure(error);
 	/* The text follows the error's code. */
-	(void) slice_take_until(&answer, ' ');
-	error = slice_take_until(&answer, '\r');
-	return status_fail(ST_BAD_SETTING, "%.*s", (int) error.len, (const char *) error.data);
+	(void) slice_take_until(&error, ' ');
+	return status_fail(st == ST_OUTCOME_UNKNOWN || st == ST_NOT_LEADER ? st : ST_BAD_SETTING, "%.*s",
+					   (int) error.len, (const char *) error.data);
 }
 
 static Status
+try_to_store(RespClient *k, const char *name, const char *value)
+{
+	bool elected;
+
+	if (resp_has_other_shards() && coordinator_id(shards_map()) != shards_self())
+		KV_TRY(pass_on(k, coordinator_id(shards_map()), name, value, &elected));
+	else if (!replstate_may_lead())
+		KV_TRY(pass_on(k, ROUTE_LEADER, name, value, &elected));
+	else
+		return op_cluster_setting(name, value);
+	return elected ? replstate_not_leader() : ST_OK;
+}
+
+/* Repeats the change after others, or at the next leader, for as long as other commands wait for a leader. */
+static Status
 store(RespClient *k, const char *name, const char *value)
 {
-	bool elected = true;
+	uint64_t until_ns = clock_mono_ns() + RESP_PATIENCE_MS * MS_NS;
+	bool is_in_doubt = false;
+	Status st;
 
 	op_end_read(&k->client);
-	for (int i = 0; i < TRIES && elected; i++) {
-		if (resp_has_other_shards() && coordinator_id(shards_map()) != shards_self())
-			KV_TRY(pass_on(k, coordinator_id(shards_map()), name, value, &elected));
-		else if (!replstate_may_lead())
-			KV_TRY(pass_on(k, ROUTE_LEADER, name, value, &elected));
-		else
-			return op_cluster_setting(name, value);
+	while ((st = try_to_store(k, name, value)) == ST_NOT_LEADER || st == ST_OUTCOME_UNKNOWN ||
+		   st == ST_BUSY) {
+		is_in_doubt |= st == ST_OUTCOME_UNKNOWN;
+		if ((k->router.from_node && st != ST_BUSY) || clock_mono_ns() >= until_ns ||
+			client_check_wait(false) != ST_OK)
+			break;
+		clock_nap_us(RETRY_PAUSE_US);
 	}
-	return elected ? replstate_not_leader() : ST_OK;
+	return is_in_doubt && st != ST_OK
+			   ? status_fail(ST_OUTCOME_UNKNOWN,
+							 "the leader has changed while %s was set: repeat the command", name)
+			   : st;
 }
 
 Status

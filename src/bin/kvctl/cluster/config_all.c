@@ -137,6 +137,10 @@ ask_node(void *arg, const char *name, kv_client *node, Status st)
 	}
 	if (st == ST_OK && r->is_stored) {
 		st = await_node(r, node, &text, &row);
+		/* A node takes the cluster's values with a reload of its files, so a mistake in those keeps them out. */
+		if (st == ST_OK && !follows(r, &row) && kv_config_reload(node) == KV_BAD_SETTING)
+			st = status_prefix(ST_BAD_SETTING,
+							   "the cluster has stored the change, but this node cannot take it");
 	} else if (st == ST_OK) {
 		st = (Status) config_ask(node, r->action, r->name, r->value, &text);
 		read_row(&text, &row);
