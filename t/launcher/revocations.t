@@ -11,7 +11,8 @@ use Kvd::Launcher;
 use Kvd::Test;
 
 my $conf = test_dir() . '/redis.conf';
-my %line = map { ($_ => ">$_-password ~a:* +\@all -\@admin -\@pubsub") } qw(gone renewed narrowed);
+my %line = map { ($_ => ">$_-password ~a:* +\@all -\@admin -\@pubsub") } qw(gone renewed narrowed locked);
+$line{$_} .= ' >second-password' for qw(gone renewed);
 
 sub write_conf
 {
@@ -40,6 +41,7 @@ sub access
 }
 
 kvctl(qw(user del gone));
+kvctl(qw(user set locked --disable));
 kvctl(qw(user set narrowed --grant a:=r));
 my %new = map { ($_ => kvctl(qw(user passwd), $_)) } qw(renewed default);
 restart('admin-password');
@@ -56,16 +58,18 @@ $admin->call(AUTH => $new{default});
 $admin->call(qw(CONFIG SET requirepass admin-password));
 is(access(default => 'admin-password'), 'OK OK', 'CONFIG SET brings back the password of the line');
 
-$line{$_} .= ' ~b:*' for qw(gone renewed);
+$line{$_} =~ s/ >second-password// for qw(gone renewed);
+$line{$_} .= ' ~b:*' for keys %line;
 $line{narrowed} =~ s/>narrowed-password/>another-password/;
 restart('admin-password');
-is(access($_), 'WRONGPASS NOAUTH', "other permissions bring back no password of $_") for qw(gone renewed);
-is(access(narrowed => 'another-password'), 'OK NOPERM', 'another password brings back no permission');
+is(access($_), 'WRONGPASS NOAUTH', "other permissions and fewer passwords do not let $_ in")
+	for qw(gone renewed locked);
+is(access(narrowed => 'another-password'), 'OK NOPERM', 'other edits bring back no permission');
+is(($s->client->ask([qw(AUTH narrowed another-password)], [qw(SET b:1 v)]))[1], "+OK\r\n", '... but they apply');
 
 $line{$_} =~ s/>$_-password/>another-password/ for qw(gone renewed);
-$line{narrowed} .= ' ~b:*';
 restart('admin-password');
-is(access($_ => 'another-password'), 'OK OK', "the changed line of $_ applies") for sort keys %line;
+is(access($_ => 'another-password'), 'OK OK', "a new password of $_ applies") for qw(gone renewed);
 
 kvctl(qw(user del gone));
 my $gone = delete $line{gone};

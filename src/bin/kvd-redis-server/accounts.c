@@ -8,7 +8,7 @@
  *
  * Users that an operator has added with kvctl must stay. So the launcher keeps a small file, a *marker*, for each user
  * of redis.conf, and removes only marked users. The marker has the salted password hashes (*verifiers*) that were
- * stored last, which show whether a password has changed. A second marker has the permissions that were stored last.
+ * stored last, which show whether a password has changed. A second marker has the line's last permissions.
  */
 #include <stdlib.h>
 
@@ -68,24 +68,30 @@ size_of_verifiers(const Account *a)
 	return SCRAM_SALT + (size_t) a->user.passwords * sizeof(ScramKeys);
 }
 
-/* Returns whether the file `marker` records the passwords of `a`. If so, *v gets their verifiers. */
-static bool
-is_applied(const char *marker, const Account *a, AclVerifiers *v)
+typedef enum PasswordEdit { PASSWORDS_SAME, PASSWORDS_FEWER, PASSWORDS_NEW } PasswordEdit;
+
+/* Compares the passwords of `a` with those that the file `marker` records. *v gets the salt of those. */
+static PasswordEdit
+compare_passwords(const char *marker, const Account *a, AclVerifiers *v)
 {
-	bool is_same = false;
+	AclVerifiers recorded = { 0 };
 	char *stored;
 	size_t len;
 
-	if (fs_read_file(marker, sizeof *v, &stored, &len) != ST_OK)
-		return false;
-	if (len == size_of_verifiers(a)) {
-		memcpy(v, stored, len);
-		if (strcmp(a->name, KEEPER) != 0)
-			acl_derive_keys(&a->user, v);
-		is_same = secret_equal(v, stored, len);
-	}
+	if (fs_read_file(marker, sizeof recorded, &stored, &len) != ST_OK)
+		return PASSWORDS_NEW;
+	memcpy(&recorded, stored, len);
 	free(stored);
-	return is_same;
+	*v = recorded;
+	if (len < size_of_verifiers(a))
+		return PASSWORDS_NEW;
+	if (strcmp(a->name, KEEPER) != 0)
+		acl_derive_keys(&a->user, v);
+	for (int i = 0; i < a->user.passwords; i++)
+		if (!secret_equal(&v->keys[i], &recorded.keys[0], sizeof *v->keys) &&
+			!secret_equal(&v->keys[i], &recorded.keys[1], sizeof *v->keys))
+			return PASSWORDS_NEW;
+	return len == size_of_verifiers(a) ? PASSWORDS_SAME : PASSWORDS_FEWER;
 }
 
 /* Does the user's description show these verifiers? A password that kvctl has set has another salt. */
@@ -95,78 +101,71 @@ shows_passwords(const char *shown, const AclVerifiers *v)
 	return strstr(shown, hex_of(v->salt, sizeof v->salt)) != NULL;
 }
 
-/* ---- permissions */
+/* ---- users */
 
-/* Sets *differs unless `shown` describes a user with the permissions of `u`. */
+/* The stored user, and what its line was when the launcher last applied it. */
+typedef struct Known {
+	/* The server's description of the user, or "" if it has none. */
+	const char *shown;
+	/* The second marker, or "" if nothing shows that the stored user ever agreed with the line. */
+	const char *recorded;
+} Known;
+
+/* Sends the permissions that were edited in the line, and new passwords unless `v` is NULL. */
 static Status
-compare_permissions(const AclUser *u, const char *shown, bool *differs)
+send_user(kv_client *c, const char *name, const AclUser *u, Known known, AclVerifiers *v)
 {
+	bool exists = known.shown[0] != '\0';
 	AclChanges changes = { 0 };
-	Status st = acl_change_rights(u, slice_str(shown), &changes);
+	Status st = v != NULL ? acl_change_passwords(u, v, &changes) : ST_OK;
+	Slice shown = slice_str(known.shown),
+		  before = exists && known.recorded[0] != '\0' ? slice_str(known.recorded) : shown;
 
-	*differs = shown[0] == '\0' || ARRAY_COUNT(changes.texts) > 0;
+	if (st == ST_OK)
+		st = acl_change_edited_rights(u, before, shown, &changes);
+	if (st == ST_OK && ARRAY_COUNT(changes.texts) > 0)
+		st = ask(c, exists ? KV_USER_CHANGE : KV_USER_ADD, name, &changes.texts, NULL);
+	if (st == ST_OK && ARRAY_COUNT(changes.texts) > 0 && (exists || known.recorded[0] != '\0'))
+		log_line("the user %s %s", name,
+				 !exists     ? "was deleted, and is made anew with the new password of the directives"
+				 : v != NULL ? "has got the passwords of the directives, and their changes of permissions"
+							 : "has got the changes of permissions in the directives");
 	acl_changes_free(&changes);
 	return st;
 }
 
-/* A full disk must not prevent the start. Without this marker, the next start only applies the line again. */
+/* A full disk must not prevent the start. Without this marker, the next start only applies the whole line again. */
 static Status
-record_permissions(const char *store, kv_client *c, const char *name)
+record_permissions(const char *store, const char *name, const AclUser *u)
 {
-	const char *shown;
+	Buf text = { 0 };
+	Status st = buf_printf(&text, "%s\n", name);
 
-	KV_TRY(ask(c, KV_USER_SHOW, name, NULL, &shown));
-	if (marker_write(store, permissions_marker_of(name), shown) == ST_OK)
+	if (st == ST_OK)
+		st = acl_describe_rights(u, &text);
+	if (st == ST_OK)
+		st = marker_write(store, permissions_marker_of(name),
+						  text_of("%.*s", (int) text.len, (char *) text.data));
+	buf_free(&text);
+	if (st == ST_OK)
 		return ST_OK;
 	log_line("the next start undoes what kvctl changes in the user %s: %s", name, status_detail());
 	return marker_remove(store, permissions_marker_of(name));
 }
 
-/* ---- users */
-
-/*
- * Sends the changes, if there are any, that make the stored user equal to `u`: new passwords unless `v` is NULL, and
- * the permissions if `with_permissions` is set.
- */
 static Status
-send_user(kv_client *c, const char *name, const AclUser *u, const char *shown, AclVerifiers *v,
-		  bool with_permissions)
+explain_kept_permissions(kv_client *c, const char *name, const AclUser *u)
 {
-	bool exists = shown[0] != '\0';
 	AclChanges changes = { 0 };
-	Status st = v != NULL ? acl_change_passwords(u, v, &changes) : ST_OK;
+	const char *shown;
+	Status st = ask(c, KV_USER_SHOW, name, NULL, &shown);
 
-	if (st == ST_OK && with_permissions)
+	if (st == ST_OK)
 		st = acl_change_rights(u, slice_str(shown), &changes);
 	if (st == ST_OK && ARRAY_COUNT(changes.texts) > 0)
-		st = ask(c, exists ? KV_USER_CHANGE : KV_USER_ADD, name, &changes.texts, NULL);
-	if (st == ST_OK && exists && ARRAY_COUNT(changes.texts) > 0)
-		log_line("the user %s differed from the directives, and now has their %s", name,
-				 v == NULL          ? "permissions"
-				 : with_permissions ? "passwords and permissions"
-									: "passwords");
+		log_line("the user %s keeps the permissions from kvctl, which differ from the directives", name);
 	acl_changes_free(&changes);
 	return st;
-}
-
-/* Logs what a start leaves as kvctl has made it. `v` is NULL if the start sets the passwords. */
-static Status
-explain_kept(const Account *a, const char *shown, const AclVerifiers *v, bool sets_permissions)
-{
-	bool differs;
-
-	KV_TRY(compare_permissions(&a->user, shown, &differs));
-	if (v != NULL && shown[0] == '\0')
-		log_line(
-			"kvctl has deleted the user %s, so it stays deleted until the directives change its password",
-			a->name);
-	else if (v != NULL && !shows_passwords(shown, v))
-		log_line("the user %s keeps the password from kvctl until the directives change its password",
-				 a->name);
-	if (shown[0] != '\0' && differs && !sets_permissions)
-		log_line("the user %s keeps the permissions from kvctl until the directives change its permissions",
-				 a->name);
-	return ST_OK;
 }
 
 /*
@@ -176,33 +175,37 @@ explain_kept(const Account *a, const char *shown, const AclVerifiers *v, bool se
 static Status
 store_user(const char *store, kv_client *c, const Account *a, bool is_forced)
 {
-	const char *marker = marker_path(store, marker_of(a->name)), *shown, *recorded;
-	Status st = ask(c, KV_USER_SHOW, a->name, NULL, &shown);
-	AclVerifiers v = { 0 }, *renewed = is_forced || !is_applied(marker, a, &v) ? &v : NULL;
+	const char *marker = marker_path(store, marker_of(a->name));
+	AclVerifiers v = { 0 };
+	PasswordEdit edit = is_forced ? PASSWORDS_NEW : compare_passwords(marker, a, &v);
 	AclUser u = a->user;
-	bool sets_permissions;
+	Known known;
+	Status st = ask(c, KV_USER_SHOW, a->name, NULL, &known.shown);
+	bool is_revoked, renews;
 
-	if (st != ST_OK && st != ST_NOT_FOUND)
-		return st;
-	KV_TRY(marker_read(store, permissions_marker_of(a->name), &recorded));
-	/* Without the second marker, nothing shows that the stored user ever agreed with this line. */
-	if (recorded[0] == '\0' && !shows_passwords(shown, &v))
-		renewed = &v;
-	KV_TRY(compare_permissions(&u, st == ST_OK ? recorded : "", &sets_permissions));
-	KV_TRY(explain_kept(a, shown, renewed == NULL ? &v : NULL, sets_permissions));
-	if (st == ST_NOT_FOUND && renewed == NULL)
+	KV_TRY(st == ST_NOT_FOUND ? ST_OK : st);
+	KV_TRY(marker_read(store, permissions_marker_of(a->name), &known.recorded));
+	is_revoked = edit != PASSWORDS_NEW && known.recorded[0] != '\0' && !shows_passwords(known.shown, &v);
+	renews = !is_revoked && (edit != PASSWORDS_SAME || !shows_passwords(known.shown, &v));
+	if (is_revoked)
+		log_line(st == ST_OK ? "the user %s keeps the password from kvctl until the directives have a new one"
+							 : "kvctl has deleted the user %s, so it stays deleted until the directives have "
+							   "a new password",
+				 a->name);
+	if (is_revoked && st == ST_NOT_FOUND)
 		return ST_OK;
 	if (!fs_is_file(marker))
 		KV_TRY(fs_replace_file(marker, "", 0));
-	st = send_user(c, a->name, &u, shown, renewed, sets_permissions);
+	st = send_user(c, a->name, &u, known, renews ? &v : NULL);
 	/* A server that is held at the feature level of 0.7 has no grants for channels, and may not need them. */
 	if (st == ST_BAD_REQUEST && acl_drop_channel_grants(&u))
-		st = send_user(c, a->name, &u, shown, renewed, sets_permissions);
+		st = send_user(c, a->name, &u, known, renews ? &v : NULL);
 	if (st != ST_OK)
 		return status_prefix(st, "the user %s", a->name);
-	if (renewed != NULL)
+	if (renews)
 		KV_TRY(fs_replace_file(marker, &v, size_of_verifiers(a)));
-	return sets_permissions ? record_permissions(store, c, a->name) : ST_OK;
+	KV_TRY(record_permissions(store, a->name, &u));
+	return explain_kept_permissions(c, a->name, &u);
 }
 
 static Status

@@ -226,3 +226,49 @@ acl_change_rights(const AclUser *u, Slice shown, AclChanges *c)
 	acl_changes_free(&wanted);
 	return st;
 }
+
+Status
+acl_describe_rights(const AclUser *u, Buf *out)
+{
+	AclChanges all = {};
+	Status st = list_properties(u, &all);
+
+	for (size_t i = 0; i < ARRAY_COUNT(all.texts) && st == ST_OK; i++) {
+		Slice value = all.texts.items[i], word = slice_take_until(&value, '=');
+
+		st = buf_printf(out, "\t%.*s\t", (int) word.len, (const char *) word.data);
+		if (st == ST_OK)
+			st = escape_tsv(out, value);
+		if (st == ST_OK)
+			st = buf_append(out, "\n", 1);
+	}
+	acl_changes_free(&all);
+	return st;
+}
+
+static bool
+has_change(const AclChanges *c, Slice text)
+{
+	for (size_t i = 0; i < ARRAY_COUNT(c->texts); i++)
+		if (slice_eq(c->texts.items[i], text))
+			return true;
+	return false;
+}
+
+Status
+acl_change_edited_rights(const AclUser *u, Slice before, Slice shown, AclChanges *c)
+{
+	AclChanges edited = {}, needed = {};
+	Status st = acl_change_rights(u, before, &edited);
+	Slice kept;
+
+	if (st == ST_OK)
+		st = acl_change_rights(u, shown, &needed);
+	for (size_t i = 0; i < ARRAY_COUNT(needed.texts) && st == ST_OK; i++)
+		if (has_change(&edited, needed.texts.items[i]) &&
+			(st = acl_keep(&c->memory, needed.texts.items[i], &kept)) == ST_OK)
+			st = buf_append(&c->texts.buf, &kept, sizeof kept);
+	acl_changes_free(&edited);
+	acl_changes_free(&needed);
+	return st;
+}

@@ -113,5 +113,9 @@ KV_CHECK Status acl_change_passwords(const AclUser *u, AclVerifiers *v, AclChang
  * and is empty for a new one. What Redis has no rule for, such as groups and networks, stays.
  */
 KV_CHECK Status acl_change_rights(const AclUser *u, Slice shown, AclChanges *c);
+/* Appends the permissions of `u` in the form of the server's descriptions, without the name. */
+KV_CHECK Status acl_describe_rights(const AclUser *u, Buf *out);
+/* Like acl_change_rights(), but adds only those changes in which `u` also differs from the description `before`. */
+KV_CHECK Status acl_change_edited_rights(const AclUser *u, Slice before, Slice shown, AclChanges *c);
 
 #endif
