@@ -43,6 +43,8 @@ typedef enum ClaimKind {
 typedef enum SpaceRoom {
 	/* For the writes of clients, until they are refused. */
 	ROOM_WRITES,
+	/* For removals that write a large value anew. They leave half of disk_reserve to the work that frees space. */
+	ROOM_REWRITES,
 	ROOM_COMPACTION,
 	/* For files that are not the store's yet, such as fetched tables. They leave all of disk_reserve free. */
 	ROOM_FILES,
@@ -106,6 +108,8 @@ uint64_t space_absent_most(void);
 bool space_is_freed_by(uint64_t deleted, uint64_t linked_from_id);
 /* Returns a room as of the last plan. */
 int64_t space_planned_room(SpaceRoom room);
+/* Returns true if ROOM_REWRITES has room for a record of this size, besides the log that has come since the plan. */
+bool space_has_room_to_rewrite(uint64_t bytes);
 /* Measures the free space anew, and fills `rooms` by it. */
 KV_CHECK Status space_measure_rooms(int64_t rooms[ROOM_KINDS]);
 

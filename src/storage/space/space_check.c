@@ -126,6 +126,7 @@ space_check(uint64_t now_ms)
 	measure_for_all(now_ms);
 	if (make_plan() == ST_OK) {
 		plan_next_check(written, checked_at);
+		atomic_store(&kvs->space.planned_at, written);
 		atomic_store(&kvs->space.check_due_at, written + log_between);
 	} else {
 		elog(LOG_LEVEL_WARNING, "%s", status_detail());

@@ -20,6 +20,8 @@ typedef struct SpaceShared {
 	 * The unclaimed room is used up at room_ends_at, unless space returns.
 	 */
 	_Atomic Lsn check_due_at, room_ends_at;
+	/* The WAL writer writes where the log ended at the newest plan. */
+	_Atomic Lsn planned_at;
 	_Atomic uint64_t full_since_ms;
 	/* The WAL writer measures these SpaceFacts for all. */
 	_Atomic uint64_t data;

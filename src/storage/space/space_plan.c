@@ -27,6 +27,8 @@
 #define HELD_RATE 250000
 #define HELD_MS 15000
 #define FORGIVEN_PART 4
+/* The work that frees space needs no more than this, however large disk_reserve is. */
+#define FREEING_BYTES (UINT64_C(1) << 30)
 /* No writer pauses for longer at a time (storage/throttle.c). */
 #define PAUSE_MAX_MS 1000
 
@@ -348,6 +350,8 @@ room_for_compaction(const SpaceFacts *f, const SpacePlan *last, const SpacePlan 
 static void
 plan_rooms(const SpaceFacts *f, const SpacePlan *last, SpacePlan *p)
 {
+	p->room[ROOM_REWRITES] =
+		(int64_t) p->free - (int64_t) (f->unflushed + min_u64(f->reserve / SHORT_PART, FREEING_BYTES));
 	p->room[ROOM_COMPACTION] = room_for_compaction(f, last, p);
 	p->room[ROOM_FILES] = (int64_t) f->free - (int64_t) f->reserve;
 	p->room[ROOM_NEEDED_FILES] = (int64_t) f->free - (int64_t) (f->reserve / SHORT_PART);
