@@ -160,6 +160,7 @@ sub launcher
 	is_whole($fixture->contents, 'it has all that was written', $server);
 	takes_write($fixture, $server, 'new');
 	is_whole($fixture->contents, '... also after a restart', $server->restart(@directives));
+	knows_users($fixture, $server);
 	return is($server->stop, 0, 'it stops');
 }
 

@@ -31,6 +31,7 @@ use constant DATABASES => 16;
 # How each type is read, and how the answer is put into a defined order.
 my %READ = (
 	string => [ ['GET'] ],
+	'ReJSON-RL' => [ ['JSON.GET'] ],
 	list => [ [qw(LRANGE 0 -1)] ],
 	zset => [ [qw(ZRANGE 0 -1 WITHSCORES)] ],
 	stream => [ [qw(XRANGE - +)] ],

@@ -25,7 +25,8 @@ use Kvd::Test;
 # The name, the commit and the feature level of each release.
 our @RELEASES = (
 	[qw(0.1-early 333f0fa 1)], [qw(0.1 9151a58 2)], [qw(0.2 895a344e 3)], [qw(0.3-early 76ca88f4 4)],
-	[qw(0.3 2575051d 5)], [qw(0.4 851ecb87 6)], [qw(0.5 07a22b97 7)], [qw(0.6 bf14371c 8)], [qw(0.7 630ec3dd0 8)]);
+	[qw(0.3 2575051d 5)], [qw(0.4 851ecb87 6)], [qw(0.5 07a22b97 7)], [qw(0.6 bf14371c 8)], [qw(0.7 630ec3dd0 8)],
+	[qw(0.8 4d99f6537 9)]);
 
 # All releases `from` one on follow a recipe, or `only` those of a list. Its name has no hyphen.
 our %RECIPES = (
@@ -200,7 +201,10 @@ sub launcher
 	require Kvd::Launcher;
 	my $server = Kvd::Launcher->new(kvd_bin('kvd-redis-server'), dir => test_dir() . '/launcher');
 	mkdir $server->{dir} or die "cannot make $server->{dir}: $!\n";
+	push @directives, map { ('--user', $_, 'on', ">$_-password", qw(~r1:* +@read +select)) } qw(app former)
+		if $level >= 9;
 	my $writer = Kvd::Fixture::Writer->new($server->start(@directives), $level, redis_only => 1);
+	$writer->revoke_line if $level >= 9;
 	$writer->round(1)->round(2)->redis('SAVE');
 	my $contents = confirm($writer->round(3), $server);
 	$server->stop($signal);

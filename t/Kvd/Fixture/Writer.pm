@@ -259,6 +259,25 @@ my @KINDS = (
 			$w->answers([ 'HPEXPIRETIME', $key, qw(FIELDS 3 f2 f3 f4) ], join ' ', FAR_MS, -1, -1);
 		}
 	} ],
+	[ 9, sub {
+		my ($w, $p) = @_;
+		for my $size (10, 40_000) {
+			my $document = '{"n":1,"text":"' . text($p, $size) . '","list":[1.5,null,true]}';
+			$w->redis('JSON.SET', "${p}json$size", '$', $document);
+			$w->contents->expect(0, "${p}json$size", 'ReJSON-RL' => $document);
+		}
+		$w->expire_at("${p}json10", FAR_MS + 10);
+		# Nothing changes these later, so they stay packed.
+		for my $type (qw(hash list set zset)) {
+			$w->add_elements("${p}packed $type", $type, map { $COLLECTION{$type}[0]->($_) } 1 .. LARGE);
+		}
+	}, sub {
+		my ($w, $p) = @_;
+		for my $key (map {"${p}json$_"} 10, 40_000) {
+			$w->redis('JSON.NUMINCRBY', $key, '$.n', 2);
+			$w->entry($key)->{value} =~ s/"n":1/"n":3/;
+		}
+	} ],
 );
 
 sub round
@@ -293,7 +312,34 @@ sub administer
 	$self->kvctl(qw(limit set cache: --cache 50MB));
 	$self->put('cache:page', 'cached');
 	$self->lists([qw(limit list)], $_) for 'r1:\t.*quota.*\b104857600\b', 'cache:\t.*cache.*\b52428800\b';
+	return $level < 9 ? $self : $self->administer_level_9;
+}
+
+sub administer_level_9
+{
+	my ($self) = @_;
+	my $line = 'user imported on #' . unpack('H*', sha256('imported-password'))
+		. " ~r1:* &news* +\@all -\@admin -keys\n";
+	$self->kvctl({ stdin => $line }, qw(user import - --accept-more imported));
+	push @{ $self->{contents}{logins} }, map { [ 'imported', 'imported-password', @$_ ] }
+		[ [qw(PUBLISH news hello)], '\A\+OK\r\n:0' ], [ [qw(PUBLISH other hello)], '\A\+OK\r\n-NOPERM' ],
+		[ [qw(KEYS r1:*)], '\A\+OK\r\n-NOPERM' ];
+	$self->kvctl(qw(config set --all slow_log_length 77));
+	$self->lists([qw(config list slow_log_length)], '\t77\t.*\tcluster\t');
+	return $self if $self->{has_shards};
+	$self->kvctl(qw(limit set --database all --cache 1GB));
+	$self->lists([qw(limit list)], 'cache.*\b1073741824\b');
 	return $self;
+}
+
+# The launcher has lines for the users app and former. Only its markers keep the second one deleted.
+sub revoke_line
+{
+	my ($self) = @_;
+	$self->kvctl(qw(user del former));
+	push @{ $self->{contents}{logins} }, [ 'app', 'app-password', [qw(GET r1:key7)], '\A\+OK\r\n\$7' ],
+		[ 'former', 'former-password', ['PING'], '\A-WRONGPASS' ];
+	return;
 }
 
 1;
