@@ -11,7 +11,7 @@ use Kvd::Launcher;
 use Kvd::Test;
 
 my $conf = test_dir() . '/redis.conf';
-my %line = map { ($_ => ">$_-password ~a:* +\@all -\@admin -\@pubsub") } qw(gone renewed narrowed locked);
+my %line = map { ($_ => ">$_-password ~a:* +\@all -\@admin -\@pubsub") } qw(gone renewed narrowed locked revoked);
 $line{$_} .= ' >second-password' for qw(gone renewed);
 
 sub write_conf
@@ -42,6 +42,7 @@ sub access
 
 kvctl(qw(user del gone));
 kvctl(qw(user set locked --disable));
+kvctl(qw(user revoke revoked a:));
 kvctl(qw(user set narrowed --grant a:=r));
 my %new = map { ($_ => kvctl(qw(user passwd), $_)) } qw(renewed default);
 restart('admin-password');
@@ -61,7 +62,9 @@ is(access(default => 'admin-password'), 'OK OK', 'CONFIG SET brings back the pas
 $line{$_} =~ s/ >second-password// for qw(gone renewed);
 $line{$_} .= ' ~b:*' for keys %line;
 $line{narrowed} =~ s/>narrowed-password/>another-password/;
+$line{revoked} =~ s/~a:/~a:1/;
 restart('admin-password');
+is(access('revoked'), 'OK NOPERM', 'a narrower grant brings back no part of a revoked one');
 is(access($_), 'WRONGPASS NOAUTH', "other permissions and fewer passwords do not let $_ in")
 	for qw(gone renewed locked);
 is(access(narrowed => 'another-password'), 'OK NOPERM', 'other edits bring back no permission');

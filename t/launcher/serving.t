@@ -135,11 +135,13 @@ $s->stop;
 
 $s = Kvd::Launcher->new($LAUNCHER)->start(qw(--requirepass x));
 is($s->kvctl(@$_)->{code}, 0, "kvctl @$_") for [qw(user passwd default)], [qw(auth open)];
-like($s->restart(qw(--requirepass x))->ask('GET k', 'AUTH x'), qr/\A-NOAUTH.*\+OK/s, '... lasts until the next start');
+like($s->restart(qw(--requirepass x))->ask('GET k', 'AUTH x'), qr/\A-NOAUTH.*-WRONGPASS/s,
+	'the next start asks for logins again, and keeps the password');
+$s->restart(qw(--requirepass y));
 {
 	local $ENV{KVD_DISK_RESERVE} = '1000TB';
-	$s->restart(qw(--requirepass x --maxmemory 1gb --maxmemory-policy allkeys-lfu));
-	is($s->ask('AUTH x', 'DBSIZE'), "+OK\r\n:0\r\n", 'a start on a full disk');
+	$s->restart(qw(--requirepass y --maxmemory 1gb --maxmemory-policy allkeys-lfu));
+	is($s->ask('AUTH y', 'DBSIZE'), "+OK\r\n:0\r\n", 'a start on a full disk');
 }
 $s->stop;
 

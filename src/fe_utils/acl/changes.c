@@ -255,19 +255,59 @@ has_change(const AclChanges *c, Slice text)
 	return false;
 }
 
+static bool
+has_line(Slice shown, Slice ending)
+{
+	while (shown.len > 0)
+		if (slice_has_suffix(slice_take_until(&shown, '\n'), ending))
+			return true;
+	return false;
+}
+
+/* Sets *is_revoked if `change` grants a part of a prefix that `before` has, and that `shown` no longer has so. */
+static Status
+find_revocation(Slice change, Slice before, Slice shown, bool *is_revoked)
+{
+	Slice word = slice_take_until(&change, '=');
+	Buf prefix = {};
+	Status st = ST_OK;
+
+	*is_revoked = false;
+	if (!slice_eq(word, slice_str("grant")) && !slice_eq(word, slice_str("channel")))
+		return ST_OK;
+	while (before.len > 0 && st == ST_OK && !*is_revoked) {
+		Slice line = slice_take_until(&before, '\n'), value = line;
+
+		(void) slice_take_until(&value, '\t');
+		if (!slice_eq(slice_take_until(&value, '\t'), word) || has_line(shown, line))
+			continue;
+		while (value.len > 0 && value.data[--value.len] != '=')
+			continue;
+		buf_clear(&prefix);
+		st = unescape(&prefix, (const char *) value.data, value.len);
+		*is_revoked = slice_has_prefix(change, slice_buf(&prefix));
+	}
+	buf_free(&prefix);
+	return st;
+}
+
 Status
 acl_change_edited_rights(const AclUser *u, Slice before, Slice shown, AclChanges *c)
 {
 	AclChanges edited = {}, needed = {};
 	Status st = acl_change_rights(u, before, &edited);
-	Slice kept;
 
 	if (st == ST_OK)
 		st = acl_change_rights(u, shown, &needed);
-	for (size_t i = 0; i < ARRAY_COUNT(needed.texts) && st == ST_OK; i++)
-		if (has_change(&edited, needed.texts.items[i]) &&
-			(st = acl_keep(&c->memory, needed.texts.items[i], &kept)) == ST_OK)
-			st = buf_append(&c->texts.buf, &kept, sizeof kept);
+	for (size_t i = 0; i < ARRAY_COUNT(needed.texts) && st == ST_OK; i++) {
+		Slice text = needed.texts.items[i];
+		bool is_revoked;
+
+		st = find_revocation(text, before, shown, &is_revoked);
+		if (st == ST_OK && !is_revoked && has_change(&edited, text) &&
+			(st = acl_keep(&c->memory, text, &text)) == ST_OK)
+			st = buf_append(&c->texts.buf, &text, sizeof text);
+	}
 	acl_changes_free(&edited);
 	acl_changes_free(&needed);
 	return st;
