@@ -30,6 +30,9 @@ sub free_mb { return ($volume->size_and_free)[1] / MB }
 is($node->kvctl(qw(user add app =rw))->{code}, 0, 'a user is added');
 $r->call('JSON.SET', 'document', '$', '[' . join(',', map {qq{"$_"}} (@elements) x 10) . ']');
 $r->call(RPUSH => "list$_", @elements) for 1 .. LISTS;
+my $job = join '', @elements[ 0 .. 9 ];
+$r->call(RPUSH => $_, $job) for qw(jobs jobs taken);
+$r->call(RPUSH => 'short', @elements[ 0 .. 9 ]);
 $node->client->checkpoint;
 poll_until(sub {
 	$volume->leave_free((RESERVE_MB - 1) * MB);
@@ -53,7 +56,12 @@ for (1 .. ROUNDS) {
 is_deeply([ grep { !/writes a large value anew/ } keys %errors ], [], 'the pops work, or ask for patience');
 cmp_ok($least, '>', 10, '... and leave room');
 unlike($node->log, qr/No space left/, '... in which no compaction fails');
+
+$volume->leave_free(14 * MB);
+is($r->call(qw(LMOVE jobs taken LEFT RIGHT)), $job, 'with less than half of the reserve, a large job still moves');
+ok(poll_until(sub { $r->call(qw(LPOP short)) eq $elements[0] }), '... and a short list still shrinks');
 is($r->call('FLUSHALL'), 'OK', 'all keys can be deleted');
+$volume->release;
 ok(poll_until(sub { $r->call(qw(SET k v)) eq 'OK' }, 60, sub { $node->log }), '... and writes go on');
 is($node->stop, 0, 'the node stops');
 done_testing;

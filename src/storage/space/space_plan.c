@@ -29,6 +29,7 @@
 #define FORGIVEN_PART 4
 /* The work that frees space needs no more than this, however large disk_reserve is. */
 #define FREEING_BYTES (UINT64_C(1) << 30)
+#define TRICKLE_PART 8
 /* No writer pauses for longer at a time (storage/throttle.c). */
 #define PAUSE_MAX_MS 1000
 
@@ -347,11 +348,20 @@ room_for_compaction(const SpaceFacts *f, const SpacePlan *last, const SpacePlan 
 	return p->are_tables_pinned && shared < room ? shared : room;
 }
 
+/* If other programs have taken some of the space for freeing, a trickle still passes, down to half of that space. */
+static int64_t
+room_for_rewrites(const SpaceFacts *f, const SpacePlan *p)
+{
+	uint64_t kept = min_u64(f->reserve / SHORT_PART, FREEING_BYTES);
+
+	return (int64_t) max_u64(less(p->free, kept), less(p->free, kept / 2) / TRICKLE_PART) -
+		   (int64_t) f->unflushed;
+}
+
 static void
 plan_rooms(const SpaceFacts *f, const SpacePlan *last, SpacePlan *p)
 {
-	p->room[ROOM_REWRITES] =
-		(int64_t) p->free - (int64_t) (f->unflushed + min_u64(f->reserve / SHORT_PART, FREEING_BYTES));
+	p->room[ROOM_REWRITES] = room_for_rewrites(f, p);
 	p->room[ROOM_COMPACTION] = room_for_compaction(f, last, p);
 	p->room[ROOM_FILES] = (int64_t) f->free - (int64_t) f->reserve;
 	p->room[ROOM_NEEDED_FILES] = (int64_t) f->free - (int64_t) (f->reserve / SHORT_PART);

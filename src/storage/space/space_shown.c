@@ -106,14 +106,13 @@ space_planned_room(SpaceRoom room)
 	return (int64_t) atomic_load(&kvs->space.plan[offsetof(SpacePlan, room) / sizeof(uint64_t) + room]);
 }
 
-/* The first record may take more than the room, or a large document could never shrink. */
 bool
 space_has_room_to_rewrite(uint64_t bytes)
 {
 	Lsn planned_at = atomic_load(&kvs->space.planned_at), at = wal_reserved();
 	uint64_t since = at - min_u64(at, planned_at);
 
-	return space_planned_room(ROOM_REWRITES) > (int64_t) (since + min_u64(since, bytes)) * LOG_TIMES;
+	return space_planned_room(ROOM_REWRITES) > (int64_t) (since + bytes) * LOG_TIMES;
 }
 
 Status
