@@ -40,6 +40,13 @@ bool node_memory_has_room_for_blocks(size_t more);
  */
 void node_memory_reserve(uint64_t until_ns);
 void node_memory_end_reservation(void);
+/* Returns true if the backends could not all read a large value at once. In a pool backend it returns false. */
+bool node_memory_is_scarce(void);
+/*
+ * Waits a few seconds at most until the node has the memory to read and send a value of this size, and reserves that.
+ * Returns BATCH_TOO_LARGE if it does not come.
+ */
+KV_CHECK Status node_memory_admit_value(size_t len);
 /* Returns how much freed memory this process may keep for later requests, given that all others may do the same. */
 size_t node_memory_may_keep(void);
 /* Tells the other processes that this one has freed its memory. Call this after a command or a MULTI. */

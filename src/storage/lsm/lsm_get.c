@@ -312,6 +312,12 @@ lsm_prefetch(const Version *v, LsmWanted *wanted, int n, uint64_t snapshot)
 	value_lookup_end(&s.value);
 }
 
+void
+lsm_get_end(void)
+{
+	shrink_buffers();
+}
+
 /* ---- a batch */
 
 void

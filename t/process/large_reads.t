@@ -1,0 +1,60 @@
+#!/usr/bin/perl
+#
+# large_reads.t - many clients that read one large value at once keep a small container within its memory.
+#
+# Why so: the disk counts as full, so no buffer can move to a temporary file.
+#
+use strict;
+use warnings;
+use Test::More;
+use FindBin;
+use lib "$FindBin::Bin/..";
+use IO::Select;
+use Kvd::Container;
+use Kvd::Redis;
+use Kvd::Test;
+
+use constant { LIMIT_MB => 256, CLIENTS => 32, BYTES => 8_000_000 };
+
+plan skip_all => 'sanitizers take memory of their own' if ($ENV{KVD_BUILD} // '') =~ /address|thread/;
+
+my $container = Kvd::Container->new(LIMIT_MB);
+my $node = Kvd::Test->new('main')->init->start(under => [ $container->under ]);
+my $value = 'v' x BYTES;
+my $whole = '$' . BYTES . "\r\n$value\r\n";
+my $r = Kvd::Redis->new($node->port);
+$r->call(SET => 'in a file', $value);
+$node->client->checkpoint;
+$node->kvctl(qw(config set disk_reserve 1000TB));
+poll_until(sub { $node->client->stats->{'space.full'} }, 60, 'the disk to be full');
+
+# Returns how many clients get the value, and how many neither that nor the reason. They read once `$begun` answers do.
+sub read_at_once
+{
+	my ($begun) = @_;
+	my %client = map { ($_->socket => $_) } map { Kvd::Redis->new($node->port) } 1 .. CLIENTS;
+	my $select = IO::Select->new(map { $_->socket } values %client);
+	my @answers;
+	$_->send_bytes(Kvd::Redis::encoded(GET => 'in a file')) for values %client;
+	poll_until(sub { $container->sample($node); $begun <= (() = $select->can_read(0)) }, 120, 'answers to begin');
+	while (my ($socket) = $select->count ? $select->can_read(120) : ()) {
+		$container->sample($node);
+		push @answers, eval { $client{$socket}->answer } // 'closed';
+		$select->remove($socket);
+	}
+	my $right = grep { $_ eq $whole } @answers;
+	return ($right, CLIENTS - $right - grep {/\A-.*(?:run fewer large ones|max_backends)/} @answers);
+}
+
+for ([ 'read at once', 1 ], [ 'do not read', CLIENTS ]) {
+	my ($what, $begun) = @$_;
+	my ($right, $wrong) = read_at_once($begun);
+	ok($container->peak_mb < LIMIT_MB && $node->log !~ /ended by signal/,
+		"the node stays within its limit with clients that $what") or diag $container->peak_mb, ' MB';
+	cmp_ok($right, '>', 0, '... of which some get the value');
+	is($wrong, 0, '... and the others a reason');
+	note "$right got the value; the peak is ", $container->peak_mb, ' MB';
+}
+ok(($r->ask([ GET => 'in a file' ]))[0] eq $whole, 'a single read works afterwards');
+is($node->stop, 0, 'the node stops');
+done_testing;
