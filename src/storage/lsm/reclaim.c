@@ -9,6 +9,9 @@
  * Each table is first only read, to see whether it gains. A round looks at each table once, the deepest levels first,
  * where most of the data is; after its end, the next round begins when there can be something new to find. A table
  * whose result found no room is looked at again in the round when there is enough, since others have made some.
+ *
+ * A table may also hide its own entries: history or a reader needed the old versions when it was written. Nothing tells
+ * which tables do, so as a last resort each one is read once, when nobody needs an old version of it any more.
  */
 #include <stdlib.h>
 
@@ -160,12 +163,38 @@ note_failure(uint64_t number, const LsmCompactOptions *opt, Status st)
 	return note_seen(number, st == ST_NO_SPACE ? opt->room + 1 : UINT64_MAX) == ST_OK ? st : ST_OUT_OF_MEMORY;
 }
 
+static const TableInfo *
+picked(const Pick *p)
+{
+	return &lsm_writer.current->tables[p->out_level][p->first[p->out_level]]->info;
+}
+
+/* Writes the table anew if that gains. *room is what it lacks for that, or UINT64_MAX. */
+static Status
+rewrite_if_it_gains(Pick *p, const LsmCompactOptions *opt, Version **out, uint64_t *room)
+{
+	uint64_t number = picked(p)->number, bytes = picked(p)->bytes, kept;
+	ReclaimPlan plan;
+
+	*room = UINT64_MAX;
+	KV_TRY(compact_hidden(p, opt, &plan));
+	find_again(p, number);
+	kept = plan.seen > 0 ? (uint64_t) ((double) plan.kept * (double) bytes / (double) plan.seen) : bytes;
+	if (!gains(picked(p), bytes - kept + plan.values))
+		return ST_OK;
+	if (kept > opt->room) {
+		*room = kept;
+		return ST_OK;
+	}
+	KV_TRY(compact_run(p, opt, true));
+	*out = lsm_writer.current;
+	return ST_OK;
+}
+
 Status
 lsm_reclaim(const LsmCompactOptions *opt, Version **out, bool *more)
 {
-	uint64_t number, bytes, kept;
-	ReclaimPlan plan;
-	const TableInfo *t;
+	uint64_t number, room;
 	Status st;
 	Pick p;
 
@@ -175,22 +204,48 @@ lsm_reclaim(const LsmCompactOptions *opt, Version **out, bool *more)
 		(begin_round(lsm_writer.current, opt->oldest) && next_table(lsm_writer.current, opt, &p));
 	if (!*more)
 		return ST_OK;
-	t = &lsm_writer.current->tables[p.out_level][p.first[p.out_level]]->info;
-	number = t->number;
-	bytes = t->bytes;
-	st = compact_hidden(&p, opt, &plan);
+	number = picked(&p)->number;
+	st = rewrite_if_it_gains(&p, opt, out, &room);
 	if (st != ST_OK)
 		return note_failure(number, opt, st);
-	find_again(&p, number);
-	t = &lsm_writer.current->tables[p.out_level][p.first[p.out_level]]->info;
-	kept = plan.seen > 0 ? (uint64_t) ((double) plan.kept * (double) bytes / (double) plan.seen) : bytes;
-	if (!gains(t, bytes - kept + plan.values))
-		return note_seen(number, UINT64_MAX);
-	if (kept > opt->room)
-		return note_seen(number, kept);
-	st = compact_run(&p, opt, true);
-	if (st != ST_OK)
-		return note_failure(number, opt, st);
-	*out = lsm_writer.current;
-	return ST_OK;
+	return *out != NULL ? ST_OK : note_seen(number, room);
+}
+
+/* Picks the table with the lowest number from `least` on. False: there is none. */
+static bool
+pick_by_number(const Version *v, uint64_t least, Pick *p)
+{
+	*p = (Pick){ 0 };
+	for (uint32_t level = 0; level < LSM_LEVELS; level++) {
+		for (uint32_t i = 0; i < v->ntables[level]; i++) {
+			uint64_t number = v->tables[level][i]->info.number;
+
+			if (number < least || (p->any && number > picked(p)->number))
+				continue;
+			*p = (Pick){ .any = true, .out_level = level };
+			p->first[level] = i;
+			p->n[level] = 1;
+		}
+	}
+	return p->any;
+}
+
+Status
+lsm_reclaim_old_versions(const LsmCompactOptions *opt, Version **out, bool *more)
+{
+	static uint64_t unread; /* the tables with lower numbers have been looked at */
+	uint64_t number, room;
+	Status st;
+	Pick p;
+
+	*out = NULL;
+	*more = pick_by_number(lsm_writer.current, unread, &p) && picked(&p)->version_max < opt->oldest &&
+		picked(&p)->bytes <= opt->room;
+	if (!*more)
+		return ST_OK;
+	number = picked(&p)->number;
+	st = rewrite_if_it_gains(&p, opt, out, &room);
+	if (st != ST_BUSY && st != ST_OUT_OF_MEMORY)
+		unread = number + 1;
+	return st;
 }
