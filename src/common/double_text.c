@@ -74,10 +74,12 @@ find_by_trying(double d)
 	return found;
 }
 
+/* With memcpy(), the null check of the undefined-behaviour sanitizer makes GCC warn of a copy out of bounds. */
 static char *
 put(char *to, const char *from, int n)
 {
-	memcpy(to, from, (size_t) n);
+	for (int i = 0; i < n; i++)
+		to[i] = from[i];
 	return to + n;
 }
 
