@@ -45,6 +45,7 @@ text_of(const char *format, ...)
 	size_t size;
 	char *text;
 
+	KV_ASSERT(format != NULL);
 	va_start(args, format);
 	size = (size_t) vsnprintf(NULL, 0, format, args) + 1;
 	va_end(args);
