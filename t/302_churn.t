@@ -105,6 +105,8 @@ my $bounded = eval {
 };
 ok($bounded, sprintf 'tables take %.0f MB for %.0f MB of live data', $disk / 1e6, $live / 1e6);
 cmp_ok(scalar(() = glob $node->dir . '/tables/*'), '>', 0, 'tables were written');
+# A count goes page by page, so it needs its snapshot.
+is($c->config('set', 'snapshot_retention=1min')->{status}, 'OK', 'snapshots are kept again');
 is($c->count_all, KEYS, 'every key is there once');
 is($node->stop, 0, 'stop');
 $r = run_command({ timeout => 120 }, kvd_bin('kvd'), '-D', $node->dir, '--check');
