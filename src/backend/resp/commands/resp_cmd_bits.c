@@ -154,7 +154,7 @@ cmd_bitcount(RespClient *k, const RespRequest *r)
 	Slice bytes;
 
 	st = resp_open_string(k, r->arg[1], &s);
-	if (st != ST_OK && resp_as_7_0())
+	if (status_is_interruption(st) || (st != ST_OK && resp_as_7_0()))
 		return answer_without_value(k, st, 0);
 	if (r->n == 3 || r->n > 5)
 		return resp_error(k, "ERR syntax error");
@@ -216,7 +216,7 @@ cmd_bitpos(RespClient *k, const RespRequest *r)
 	if (bit != 0 && bit != 1)
 		return resp_error(k, "ERR The bit argument must be 1 or 0.");
 	st = resp_open_string(k, r->arg[1], &s);
-	if (st != ST_OK && resp_as_7_0())
+	if (status_is_interruption(st) || (st != ST_OK && resp_as_7_0()))
 		return answer_without_value(k, st, -bit);
 	if (r->n > 6)
 		return resp_error(k, "ERR syntax error");
