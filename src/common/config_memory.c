@@ -14,7 +14,7 @@
  * t/process/memory_setting.t checks it.
  */
 #define REST_BYTES (21 * MB)
-#define REST_BACKEND_BYTES INT64_C(7104)
+#define REST_BACKEND_BYTES INT64_C(7232)
 /* A connection has a seat, and there is a row for one behind a gateway (backend/reported.h). */
 #define REST_CONNECTION_BYTES INT64_C(1624)
 /*

@@ -2,7 +2,7 @@
 #
 # large_reads.t - many clients that read one large value at once keep a small container within its memory.
 #
-# Why so: the disk counts as full, so no buffer can move to a temporary file.
+# Why so: at first buffers can move to temporary files. Then the disk counts as so full that none can.
 #
 use strict;
 use warnings;
@@ -19,14 +19,12 @@ use constant { LIMIT_MB => 256, CLIENTS => 32, BYTES => 8_000_000 };
 plan skip_all => 'sanitizers take memory of their own' if ($ENV{KVD_BUILD} // '') =~ /address|thread/;
 
 my $container = Kvd::Container->new(LIMIT_MB);
-my $node = Kvd::Test->new('main')->init->start(under => [ $container->under ]);
+my $node = Kvd::Test->new('main')->init(user_memory => '1GB')->start(under => [ $container->under ]);
 my $value = 'v' x BYTES;
 my $whole = '$' . BYTES . "\r\n$value\r\n";
 my $r = Kvd::Redis->new($node->port);
 $r->call(SET => 'in a file', $value);
 $node->client->checkpoint;
-$node->kvctl(qw(config set disk_reserve 1000TB));
-poll_until(sub { $node->client->stats->{'space.full'} }, 60, 'the disk to be full');
 
 # Returns how many clients get the value, and how many neither that nor the reason. They read once `$begun` answers do.
 sub read_at_once
@@ -46,8 +44,10 @@ sub read_at_once
 	return ($right, CLIENTS - $right - grep {/\A-.*(?:run fewer large ones|max_backends)/} @answers);
 }
 
-for ([ 'read at once', 1 ], [ 'do not read', CLIENTS ]) {
-	my ($what, $begun) = @$_;
+for ([ 'do not read', CLIENTS, 0 ], [ 'read at once from a full disk', 1, 1 ], [ 'do not read there', CLIENTS, 1 ]) {
+	my ($what, $begun, $is_full) = @$_;
+	$node->kvctl(qw(config set disk_reserve 1000TB)) if $is_full;
+	poll_until(sub { $node->client->stats->{'space.full'} == $is_full }, 60, 'the disk to be full');
 	my ($right, $wrong) = read_at_once($begun);
 	ok($container->peak_mb < LIMIT_MB && $node->log !~ /ended by signal/,
 		"the node stays within its limit with clients that $what") or diag $container->peak_mb, ' MB';
