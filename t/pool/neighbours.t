@@ -16,7 +16,7 @@ use Kvd::Shards;
 use Kvd::Test;
 
 plan skip_all => 'finding the pool backend needs Linux' if $^O ne 'linux';
-my $node = pool_node('main');
+my $node = pool_node('main', script_timeout => '1min');
 my ($other, @members) = map { member($node) } 0 .. 5;
 $other->ask([qw(SET live other)], [ 'SET', 'large', 'x' x 5_000_000 ]);
 

@@ -22,6 +22,7 @@ use constant { MB => 1 << 20 };
 
 Kvd::Volume->or_skip;
 plan skip_all => 'kvd was built without Lua' if !has_lua();
+plan skip_all => 'sanitizers take memory of their own' if kvd_bin('kvd') =~ /address|thread/;
 my @preload = preload('no_reservation');
 my ($node, $redis, $volume);
 
