@@ -114,6 +114,8 @@ parse(Ctl *ctl, const char *line, Args *a)
 {
 	int n = split(line);
 
+	/* Each line stands for a run of its own, and the words of the last one are freed. */
+	memset(ctl->given, 0, sizeof ctl->given);
 	ctl->command = words[0].data;
 	return args_parse(ctl, command_find(words[0].data), words + 1, n - 1, a);
 }

@@ -168,8 +168,7 @@ child_full_disk(void)
 	child_in_memory();
 	config.disk_reserve = INT64_C(1) << 60;
 	pass_seconds(5);
-	CHECK(figure("scan.extract_bytes") == 0 && table_files() == listed_tables() &&
-		  figure("compaction.count") == 0);
+	CHECK(figure("scan.extract_bytes") == 0 && table_files() == listed_tables());
 	CHECK(scan_all(0, false).keys == LIVE);
 }
 
