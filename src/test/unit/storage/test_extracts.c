@@ -168,7 +168,8 @@ child_full_disk(void)
 	child_in_memory();
 	config.disk_reserve = INT64_C(1) << 60;
 	pass_seconds(5);
-	CHECK(figure("scan.extract_bytes") == 0 && table_files() == listed_tables());
+	CHECK(figure("scan.extract_bytes") == 0 && table_files() == listed_tables() &&
+		  figure("compaction.count") == figure("space.reclaims"));
 	CHECK(scan_all(0, false).keys == LIVE);
 }
 
