@@ -46,6 +46,10 @@ my %master = @{ $c->call(qw(SENTINEL MASTERS))->[0] };
 is("@master{qw(name ip port flags num-slaves quorum)}", 'cache 127.0.0.1 ' . $leader->port . ' master 2 2',
 	'SENTINEL MASTERS has the name of the setting');
 is({ @{ $c->call(qw(SENTINEL MASTER other)) } }->{name}, 'other', 'any other name means the same master');
+is("@{ $c->call(qw(SENTINEL GET-PRIMARY-ADDR-BY-NAME cache)) }", '127.0.0.1 ' . $leader->port,
+	"Valkey's name for the question of the address");
+is_deeply([ map { +{@$_}->{runid} } $c->call(qw(SENTINEL PRIMARY cache)), @{ $c->call(qw(SENTINEL PRIMARIES)) } ],
+	[ ($master{runid}) x 2 ], '... and for the descriptions of the leader');
 is(on($leader->port)->call(qw(SENTINEL MYID)), $master{runid}, 'all nodes agree on ids');
 like($c->call(qw(SENTINEL CKQUORUM cache)), qr/\AOK [23] usable Sentinels/, 'SENTINEL CKQUORUM');
 

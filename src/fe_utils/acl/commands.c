@@ -37,7 +37,8 @@ static const struct {
 	  "acl|cat acl|genpass acl|whoami cluster|countkeysinslot cluster|info cluster|keyslot cluster|myid "
 	  "cluster|myshardid cluster|nodes cluster|shards cluster|slots sentinel|ckquorum "
 	  "sentinel|get-master-addr-by-name sentinel|master sentinel|masters sentinel|myid sentinel|replicas "
-	  "sentinel|sentinels sentinel|slaves" },
+	  "sentinel|get-primary-addr-by-name sentinel|primaries sentinel|primary sentinel|sentinels "
+	  "sentinel|slaves" },
 	{ NEED_NOTHING, MAJOR, "slow transaction", "exec" },
 	{ NEED_READ, MAJOR, "bitmap fast read", "bitfield_ro getbit" },
 	{ NEED_READ, MAJOR, "bitmap read slow", "bitcount bitpos" },
