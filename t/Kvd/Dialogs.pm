@@ -48,6 +48,10 @@ sub read_steps
 
 # Waits until the events of all earlier writes have come to the server at this port. A node needs no such wait.
 our $deliver = sub { };
+# How long a recorded message may come after that wait. A gateway fetches each kind of event by itself.
+our $lag_s = 0;
+
+sub bytes_of { my (@came) = @_; return shown(join '', grep({ !/$UNASKED/ } @came), grep {/$UNASKED/} @came) }
 
 # What the clients get in each step. $settle waits until their node has applied all writes.
 sub play
@@ -68,9 +72,13 @@ sub play
 		$settle->();
 		$deliver->($port);
 		push @{ $came{$_} }, $client{$_}->pending for @CLIENTS; # c is last: a may redirect to it
-		my %bytes = map { ($_ => join '', grep({ !/$UNASKED/ } @{ $came{$_} }), grep {/$UNASKED/} @{ $came{$_} }) }
-			grep { @{ $came{$_} } } @CLIENTS;
-		push @results, { map { ($_ => shown($bytes{$_})) } keys %bytes };
+		my $until = Kvd::Test::now() + scaled_timeout($lag_s);
+		for my $other (@CLIENTS) {
+			push @{ $came{$other} }, $client{$other}->pending
+				while length bytes_of(@{ $came{$other} }) < length($step->{$version}{$other} // '')
+				&& Kvd::Test::now() < $until;
+		}
+		push @results, { map { ($_ => bytes_of(@{ $came{$_} })) } grep { @{ $came{$_} } } @CLIENTS };
 	}
 	my $watcher = $client{b};
 	%client = ();

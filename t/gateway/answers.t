@@ -36,6 +36,7 @@ sub settle
 	return;
 }
 
+local $Kvd::Dialogs::lag_s = 10;
 for my $path (glob "$FindBin::Bin/../data/dialogs_*.txt") {
 	compare_dialog('at a gateway', $path, $gateway->port, $_, \&settle) for 2, 3;
 }
