@@ -22,7 +22,7 @@ use Kvd::Production;
 use Kvd::Redis;
 use Kvd::Test;
 
-use constant { PING_S => 1, UNKNOWN_AFTER_S => 11 };
+use constant { PING_S => 1, UNKNOWN_AFTER_S => 12 };
 
 Kvd::HAProxy->or_skip;
 plan skip_all => 'this suite operates nodes of kvd' if $ENV{KVD_ON_REDIS};
@@ -39,12 +39,12 @@ my %printed = slurp("$FindBin::Bin/../../doc/connecting.md") =~ m{^(?://|#) time
 my %timeouts = map { ($_ => test_dir() . "/timeouts.$_") } qw(js py);
 spew($timeouts{$_}, $printed{$_}) for qw(js py);
 
-# A slow machine would stretch a measured time, so the 15 seconds are checked by adding up the timeouts.
+# A slow machine would stretch a measured time, so the 16 seconds are checked by adding up the timeouts.
 my %probe = Kvd::HAProxy::chart_probe();
 my $leaves_service = $probe{periodSeconds} + $probe{failureThreshold} * max(@probe{qw(periodSeconds timeoutSeconds)});
 for my $language (qw(js py)) {
 	my ($answer, @connect) = map { $language eq 'js' ? $_ / 1000 : $_ } $printed{$language} =~ /: ([\d.]+)/g;
-	cmp_ok(PING_S + $answer + max(@connect), '<', 15, "$language: the manual's timeouts add up to less than 15 s");
+	cmp_ok(PING_S + $answer + max(@connect), '<', 16, "$language: the manual's timeouts add up to less than 16 s");
 	cmp_ok($answer, '>', UNKNOWN_AFTER_S, '... but outlast the wait for "outcome unknown"');
 	cmp_ok($leaves_service, '<', $answer, '... and the time in which a silent pod leaves the Service');
 }
