@@ -31,6 +31,8 @@ my @REQUESTS = (
 	{ redis => [qw(SET k new)], deadline => REQUEST_S, follower => NO_LEADER_S, answer => $REFUSAL },
 	{ redis => [qw(LPUSH list x)], deadline => REQUEST_S + SCRIPT_S, answer => $REFUSAL },
 	{ redis => [qw(BLPOP list 1)], deadline => REQUEST_S + SCRIPT_S, answer => qr/$REFUSAL|\A\*-1/ },
+	{ redis => [qw(CONFIG SET slowlog-max-len 7)], is_admin => 1, deadline => REQUEST_S, follower => NO_LEADER_S,
+		answer => $REFUSAL },
 	{ redis => [qw(PING)], deadline => 0, answer => qr/\A\+PONG/ },
 	{ http => [ GET => '/v1/kv/k?forward' ], deadline => REQUEST_S, answer => qr/\A50[34]/ },
 	{ http => [ PUT => '/v1/kv/k?forward=2s', body => 'new' ], deadline => REQUEST_S, follower => 2,
@@ -68,6 +70,7 @@ sub send_wave
 	my ($fault) = @_;
 	for my $kind (@REQUESTS) {
 		my $client = ($kind->{redis} ? 'Kvd::Redis' : 'Kvd::Http')->new($fault->{nodes}[0]->port);
+		$client->call(AUTH => boss => $fault->{cluster}->password('boss')) if $kind->{is_admin};
 		$kind->{redis} ? $client->send_bytes(Kvd::Redis::encoded(@{ $kind->{redis} }))
 			: $client->send_request(@{ $kind->{http} });
 		push @sent, { %$kind, fault => $fault, client => $client, at => Kvd::Test::now() };

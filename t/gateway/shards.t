@@ -148,6 +148,21 @@ for my $shard ([ 'the other shard' => $second ], [ 'the coordinator shard' => $f
 	work_through('... and wakes up', sub { $cluster->cont($leader) });
 	$cluster->wait_settled;
 }
+
+subtest 'all nodes of the coordinator shard freeze' => sub {
+	$first->add_user(qw(late x:=rw));
+	my $direct = Kvd::Redis->new($second->wait_leader->port);
+	poll_until(sub { ($direct->ask([ AUTH => late => $first->password('late') ]))[0] eq "+OK\r\n" }, 30, 'the new user');
+	my $reader = $gateway->redis;
+	$first->stop($_) for $first->nodes;
+	like(eval { said($reader, 'GET a:1') } // 'closed', qr/\AMASTERDOWN/, 'a key of that shard gets an error');
+	is(eval { said($reader, 'GET x:1') }, $done, '... and the connection still serves the other shard');
+	is(eval { said($gateway->redis($_), 'GET x:1') }, $done, "so does a new login of $_") for qw(narrow late);
+	like(eval { said($reader, 'AUTH narrow wrong') }, qr/\AWRONGPASS/, 'a wrong password is refused');
+	$first->cont($_) for $first->nodes;
+	$first->wait_settled;
+	$gateway->wait_ready;
+};
 work_through('keys move back', sub { move(qw(s1 m y)) }, \&have_moves_ended);
 is($gateway->metric('lost_answers_unknown_total'), 0, 'no outcome stayed unknown');
 

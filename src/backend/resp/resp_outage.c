@@ -77,6 +77,9 @@ resp_outage_is_worker(void)
 static bool
 is_outage(const RespClient *k, Status st)
 {
+	/* The connection is still good for the keys of that shard, like one to a node there. */
+	if (node_is_gateway() && gateway_surviving_shard() != 0)
+		return false;
 	if (st == ST_NOT_LEADER)
 		return route_forwards(&k->router, false);
 	if (st != ST_OUTCOME_UNKNOWN && st != ST_BUSY && st != ST_TIMEOUT)

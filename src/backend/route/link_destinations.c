@@ -553,6 +553,18 @@ destinations_leader_failure(void)
 	return p != NULL && p->failure[0] != '\0' ? p->failure : "the link is being opened";
 }
 
+uint16_t
+destinations_answering_shard(uint64_t silent_ns)
+{
+	uint64_t now_ns = clock_mono_ns();
+
+	for (const Destination *p = destinations; p != NULL; p = p->next)
+		if (p->id != ROUTE_LEADER && has_open_link(p) &&
+			now_ns < node_link_silent_since(p->current, now_ns) + silent_ns)
+			return (uint16_t) p->id;
+	return 0;
+}
+
 /* Reviews the destination's links, and sends its queue. Returns the nanoseconds until it needs another call. */
 static uint64_t
 tend_destination(Destination *p, uint64_t now_ns)

@@ -35,6 +35,11 @@ KV_CHECK Status gateway_follow(const GatewayTarget *target);
 KV_CHECK Status gateway_check_leader(void);
 /* Returns true if gateway_check_leader() would fail. It leaves status_detail() as it is. */
 bool gateway_lacks_leader(void);
+/*
+ * Returns another shard that still answers while the coordinator shard has no leader, or 0. Only shards that clients
+ * have used are known to answer.
+ */
+uint16_t gateway_surviving_shard(void);
 /* Like gateway_check_leader(), but it also fails while no link for requests to that leader can be opened. */
 KV_CHECK Status gateway_check_ready(void);
 /* Appends a line of /readyz for each address at which no node can be used, with the reason. */

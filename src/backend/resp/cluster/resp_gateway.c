@@ -102,8 +102,14 @@ resp_gateway_refuse(RespClient *k, const RespRequest *r)
 					  r->command->name, leader[0] != '\0' ? ", such as " : "", leader);
 }
 
+RouteDestination
+resp_gateway_any_shard(const Router *r)
+{
+	return route_is_asking(r) ? route_asked_destination(r) : gateway_surviving_shard();
+}
+
 static Status
-ask_leader(RespClient *k, Slice user, Slice password, Slice *answer)
+ask_for_login(RespClient *k, Slice user, Slice password, Slice *answer)
 {
 	const Slice word[] = { slice_str("KVD"), slice_str("LOGIN"), user, password };
 	Buf request = { 0 };
@@ -111,7 +117,7 @@ ask_leader(RespClient *k, Slice user, Slice password, Slice *answer)
 	Status st = redis_put_command(&request, word, sizeof word / sizeof *word);
 
 	if (st == ST_OK)
-		st = resp_ask_leader(k, slice_buf(&request), 1, answer, &elected);
+		st = resp_ask_at(k, resp_gateway_any_shard(&k->router), slice_buf(&request), 1, answer, &elected);
 	secret_wipe(request.data, request.cap);
 	buf_free(&request);
 	return st;
@@ -130,7 +136,7 @@ resp_gateway_log_in(RespClient *k, Slice user, Slice password, bool *good)
 
 	*good = false;
 	identity_reset();
-	st = ask_leader(k, user, password, &answer);
+	st = ask_for_login(k, user, password, &answer);
 	identity_set(before.user, before.credential);
 	if (st != ST_OK)
 		return resp_refuse_at(k, ROUTE_LEADER, st);

@@ -27,6 +27,11 @@ bool resp_gateway_refuses(const RespCommand *c);
 /* The RespHandler that refuses such a command. */
 KV_CHECK Status resp_gateway_refuse(RespClient *k, const RespRequest *r);
 /*
+ * Returns whom to ask a question that each shard can answer: the leader, or another shard while there is none. A
+ * question that is under way keeps its destination.
+ */
+RouteDestination resp_gateway_any_shard(const Router *r);
+/*
  * Has the leader check a login, and parks meanwhile. After a refusal, the client's error is in the output, and *good is
  * false. A client of the user "default" that needs no password stays without a login.
  */

@@ -112,7 +112,7 @@ ask_for_map(LoginMap *m, Router *router)
 
 	if (!route_is_asking(router))
 		m->asked_users_version = gateway_users_version();
-	st = route_ask(router, ROUTE_LEADER, &q, &answer);
+	st = route_ask(router, resp_gateway_any_shard(router), &q, &answer);
 	if (st == ST_PARKED)
 		return true;
 	buf_clear(&m->why);

@@ -80,6 +80,8 @@ store(RespClient *k, const char *name, const char *value)
 			break;
 		clock_nap_us(RETRY_PAUSE_US);
 	}
+	/* The wait for a leader is over. If the command were routed again, a library would time out and repeat its pipeline. */
+	k->router.final |= st != ST_OK && !k->router.from_node;
 	return is_in_doubt && st != ST_OK
 			   ? status_fail(ST_OUTCOME_UNKNOWN,
 							 "the leader has changed while %s was set: repeat the command", name)
