@@ -123,7 +123,7 @@ $kvd->start;
 unlike($kvd->log, qr/differed/, 'a start does not write unchanged users');
 $kvd->stop;
 compare("user app off >pw ~one-key +get\nuser default on nopass $ALL", [ 'AUTH app pw', 'GET k' ]);
-is($kvd->start->kvctl(qw(user list --format json))->{out} =~ tr/{//, 0, 'no user is left over');
+like($kvd->start->kvctl(qw(user list))->{out}, qr/\Aapp\t.*disabled.*\n\z/, 'only the user that is off is left over');
 $kvd->stop;
 
 spew($conf, "user default on nopass ~* +\@all\n");

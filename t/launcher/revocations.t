@@ -1,24 +1,26 @@
 #!/usr/bin/perl
 #
-# revocations.t - a start keeps what kvctl has changed in a user of redis.conf, until that user's line changes.
+# revocations.t - a start keeps what kvctl has changed in a user of redis.conf, also through edits of its line.
 #
 use strict;
 use warnings;
 use Test::More;
 use FindBin;
 use lib "$FindBin::Bin/..";
+use Digest::SHA qw(sha256_hex);
 use Kvd::Launcher;
 use Kvd::Test;
 
 my $conf = test_dir() . '/redis.conf';
 my %line = map { ($_ => ">$_-password ~a:* +\@all -\@admin -\@pubsub") } qw(gone renewed narrowed locked revoked);
 $line{$_} .= ' >second-password' for qw(gone renewed);
+my %is_off;
 
 sub write_conf
 {
 	my ($password) = @_;
 	return spew($conf, join '', $password ? "requirepass $password\n" : (),
-		map {"user $_ on $line{$_}\n"} keys %line);
+		map { "user $_ " . ($is_off{$_} ? 'off' : 'on') . " $line{$_}\n" } keys %line);
 }
 
 write_conf('admin-password');
@@ -52,7 +54,7 @@ is(access(default => 'admin-password'), 'WRONGPASS NOAUTH', '... also that of re
 is(access($_ => $new{$_}), 'OK OK', "... and the new one of $_ works") for sort keys %new;
 is(access('narrowed'), 'OK NOPERM', 'a permission stays revoked');
 like($s->log, qr/$_/, "the log says: $_")
-	for 'gone, so it stays deleted', 'renewed keeps the password', 'narrowed keeps the permissions';
+	for 'gone, so it stays deleted', 'give the user renewed, so it stays invalid', 'narrowed keeps the permissions';
 
 my $admin = $s->client;
 $admin->call(AUTH => $new{default});
@@ -81,5 +83,83 @@ $line{gone} = $gone;
 restart('admin-password');
 is(access(@$_), 'OK OK', "a line that was absent at one start applies again: $_->[0]")
 	for [qw(gone another-password)], [qw(default admin-password)];
+
+# Returns the letters of what the user may do with this key, and "p" if it may publish on the channel of that name.
+sub may
+{
+	my ($user, $name) = @_;
+	my (undef, @got) = $s->client->ask([ AUTH => $user, "$user-password" ], [ GET => $name ], [ SET => $name, 1 ],
+		[ PUBLISH => $name, 1 ]);
+	return join '', map { $got[$_] =~ /\A-/ ? () : (qw(r w p))[$_] } 0 .. 2;
+}
+
+sub start_with
+{
+	my (%rules) = @_;
+	%line = map { ($_ => ">$_-password $rules{$_}") } keys %rules;
+	return restart('admin-password');
+}
+
+my $USUAL = '+@all -@admin';
+
+subtest 'an edit changes only the permissions in which the two lines differ' => sub {
+	start_with((map { ($_ => "~a:* $USUAL") } qw(carved reader widened)), talker => "~a:* &* $USUAL",
+		demoted => '~* &* +@all', promoted => "~a:* $USUAL");
+	kvctl(qw(user grant), @$_) for [qw(carved a:secret:=)], [qw(reader a:=r)], [qw(widened b:=rw)],
+		[qw(talker &a:secret=)], [qw(demoted a:=r)], [qw(promoted --admin)];
+	kvctl(qw(user revoke demoted --admin));
+	start_with(carved => "~a:open:* ~a:secret:* $USUAL", reader => "~a:1* $USUAL", widened => "~a:1* ~c:* $USUAL",
+		talker => "~a:* &a:secret* &a:open* $USUAL", demoted => "~* &* $USUAL", promoted => "~b:* $USUAL");
+	is(may(@$_[ 0, 1 ]), $_->[2], "$_->[0] has '$_->[2]' on $_->[1]")
+		for [ carved => 'a:secret:1', '' ], [ carved => 'a:open:1', 'rw' ], [ carved => 'a:1', '' ],
+		[ reader => 'a:1', 'r' ], [ reader => 'a:2', '' ], [ widened => 'a:2', '' ], [ widened => 'b:1', 'rw' ],
+		[ widened => 'c:1', 'rw' ], [ talker => 'a:secret', 'rw' ], [ talker => 'a:open', 'rwp' ],
+		[ talker => 'a:1', 'rw' ], [ demoted => 'a:1', 'r' ], [ demoted => 'z:1', '' ], [ promoted => 'z:1', 'rwp' ];
+};
+
+subtest 'a revoked password stays invalid, however the line has it' => sub {
+	start_with((map { ($_ => "~a:* $USUAL") } qw(hashed deleted joined)),
+		map { ($_ => ">second-password ~a:* $USUAL") } qw(rotated undone));
+	my $own = kvctl(qw(user passwd hashed));
+	kvctl(qw(user), @$_) for [qw(del deleted)], [qw(passwd joined)], map { [ 'passwd', $_, '--drop-old' ] } qw(rotated undone);
+	$line{$_} =~ s/>(\S+)/'#' . sha256_hex($1)/e for qw(hashed deleted);
+	$line{joined} .= ' >second-password';
+	$line{rotated} =~ s/>rotated-password //;
+	$line{undone} =~ s/>second-password //;
+	restart('admin-password') for 1, 2;
+	is(access($_), 'WRONGPASS NOAUTH', "the first password of $_") for sort keys %line;
+	is(access(hashed => $own), 'OK OK', "the one from kvctl stays");
+	is(access($_ => 'second-password'), 'OK OK', "the second one of $_ works") for qw(joined rotated);
+	is(access(undone => 'second-password'), 'WRONGPASS NOAUTH', '... but not after it has left the line');
+
+	$s->client->ask([ AUTH => kvctl(qw(user passwd default)) ], [qw(CONFIG SET requirepass third-password)]);
+	restart('admin-password');
+	is(access(default => 'admin-password'), 'WRONGPASS NOAUTH', 'CONFIG SET does not end a revocation of another');
+	is(access(default => 'third-password'), 'OK OK', '... and its password stays instead');
+};
+
+subtest 'off only disables a user' => sub {
+	start_with(map { ($_ => "~a:* $USUAL") } qw(plain dropped changed limited suspended));
+	kvctl('user', @$_) for [qw(del dropped)], [qw(passwd changed)], [qw(grant limited a:=r)], [qw(set suspended --disable)];
+	%is_off = map { ($_ => 1) } keys %line;
+	restart('admin-password');
+	is(access('plain'), 'WRONGPASS NOAUTH', 'it cannot log in');
+	%is_off = ();
+	restart('admin-password');
+	is(access('plain'), 'OK OK', '... until it is on again');
+	is(access('limited'), 'OK NOPERM', 'a permission stays revoked');
+	is(access($_), 'WRONGPASS NOAUTH', "$_ stays locked out") for qw(dropped changed suspended);
+};
+
+subtest 'the line of the last administrator goes' => sub {
+	%line = (default => '', map { ($_ => ">$_-password ~* &* +\@all") } qw(first second));
+	$is_off{default} = 1;
+	restart();
+	kvctl(qw(user del first));
+	delete $line{second};
+	restart();
+	like(kvctl(qw(user list)), qr/^kvd-redis-server\b/m, 'the launcher adds its own');
+	is(access($_), 'WRONGPASS NOAUTH', "$_ is gone") for qw(first second);
+};
 $s->stop;
 done_testing;

@@ -7,24 +7,25 @@
  * starts on a full disk.
  *
  * Users that an operator has added with kvctl must stay. So the launcher keeps a small file, a *marker*, for each user
- * of redis.conf, and removes only marked users. The marker has the salted password hashes (*verifiers*) that were
- * stored last, which show whether a password has changed. A second marker has the line's last permissions.
+ * of redis.conf, and removes only marked users. A second marker, the *record*, has the permissions and the passwords that
+ * the line had when it was last applied.
  */
-#include <stdlib.h>
+#include "accounts.h"
 
-#include "launcher.h"
 #include "port/fs.h"
 #include "port/proc.h"
 
 /* The marker file of the user "default". It also shows that the launcher has set the login mode. */
 #define MARKER_DEFAULT "requirepass"
 #define MARKER_USER "user."
-#define MARKER_PERMISSIONS "permissions."
+#define MARKER_RECORD "permissions."
 /*
  * kvd can require logins only if an administrator exists. If the directives name none, the launcher creates this one,
  * with a random password that it forgets.
  */
 #define KEEPER PROGRAM
+/* How the line begins that a description or a record has for a disabled user. */
+#define DISABLED "\tdisabled\t"
 #define TIMEOUT_MS 120000
 
 static const char *
@@ -34,25 +35,20 @@ marker_of(const char *name)
 }
 
 static const char *
-permissions_marker_of(const char *name)
+record_of(const char *name)
 {
-	return text_of(MARKER_PERMISSIONS "%s", name);
+	return text_of(MARKER_RECORD "%s", name);
 }
 
-/*
- * Sends a USER request. `changes` may be NULL. Unless `shown` is NULL, *shown gets a newline followed by the server's
- * answer.
- */
-static Status
-ask(kv_client *c, int action, const char *name, const SliceArray *changes, const char **shown)
+Status
+user_request(kv_client *c, int action, const char *name, const Slice *change, size_t n, const char **shown)
 {
-	size_t n = changes != NULL ? ARRAY_COUNT(*changes) : 0;
 	kv_bytes *texts = room_of((n + 1) * sizeof *texts);
 	kv_value answer = { 0 };
 	int code;
 
 	for (size_t i = 0; i < n; i++)
-		texts[i] = (kv_bytes){ changes->items[i].data, changes->items[i].len };
+		texts[i] = (kv_bytes){ change[i].data, change[i].len };
 	code = kv_user(c, action, name, texts, n, TIMEOUT_MS, &answer);
 	if (shown != NULL)
 		*shown = code == KV_OK ? text_of("\n%.*s", (int) answer.len, (const char *) answer.data) : "";
@@ -60,97 +56,73 @@ ask(kv_client *c, int action, const char *name, const SliceArray *changes, const
 	return (Status) code;
 }
 
-/* ---- passwords */
-
-static size_t
-size_of_verifiers(const Account *a)
+static Status
+ask(kv_client *c, int action, const char *name, const char **shown)
 {
-	return SCRAM_SALT + (size_t) a->user.passwords * sizeof(ScramKeys);
-}
-
-typedef enum PasswordEdit { PASSWORDS_SAME, PASSWORDS_FEWER, PASSWORDS_NEW } PasswordEdit;
-
-/* Compares the passwords of `a` with those that the file `marker` records. *v gets the salt of those. */
-static PasswordEdit
-compare_passwords(const char *marker, const Account *a, AclVerifiers *v)
-{
-	AclVerifiers recorded = { 0 };
-	char *stored;
-	size_t len;
-
-	if (fs_read_file(marker, sizeof recorded, &stored, &len) != ST_OK)
-		return PASSWORDS_NEW;
-	memcpy(&recorded, stored, len);
-	free(stored);
-	*v = recorded;
-	if (len < size_of_verifiers(a))
-		return PASSWORDS_NEW;
-	if (strcmp(a->name, KEEPER) != 0)
-		acl_derive_keys(&a->user, v);
-	for (int i = 0; i < a->user.passwords; i++)
-		if (!secret_equal(&v->keys[i], &recorded.keys[0], sizeof *v->keys) &&
-			!secret_equal(&v->keys[i], &recorded.keys[1], sizeof *v->keys))
-			return PASSWORDS_NEW;
-	return len == size_of_verifiers(a) ? PASSWORDS_SAME : PASSWORDS_FEWER;
-}
-
-/* Does the user's description show these verifiers? A password that kvctl has set has another salt. */
-static bool
-shows_passwords(const char *shown, const AclVerifiers *v)
-{
-	return strstr(shown, hex_of(v->salt, sizeof v->salt)) != NULL;
+	return user_request(c, action, name, NULL, 0, shown);
 }
 
 /* ---- users */
 
-/* The stored user, and what its line was when the launcher last applied it. */
-typedef struct Known {
-	/* The server's description of the user, or "" if it has none. */
-	const char *shown;
-	/* The second marker, or "" if nothing shows that the stored user ever agreed with the line. */
-	const char *recorded;
-} Known;
-
-/* Sends the permissions that were edited in the line, and new passwords unless `v` is NULL. */
 static Status
-send_user(kv_client *c, const char *name, const AclUser *u, Known known, AclVerifiers *v)
+look_up(const char *store, kv_client *c, const char *name, Stored *s)
 {
-	bool exists = known.shown[0] != '\0';
-	AclChanges changes = { 0 };
-	Status st = v != NULL ? acl_change_passwords(u, v, &changes) : ST_OK;
-	Slice shown = slice_str(known.shown),
-		  before = exists && known.recorded[0] != '\0' ? slice_str(known.recorded) : shown;
+	Status st = ask(c, KV_USER_SHOW, name, &s->shown);
 
-	if (st == ST_OK)
-		st = acl_change_edited_rights(u, before, shown, &changes);
-	if (st == ST_OK && ARRAY_COUNT(changes.texts) > 0)
-		st = ask(c, exists ? KV_USER_CHANGE : KV_USER_ADD, name, &changes.texts, NULL);
-	if (st == ST_OK && ARRAY_COUNT(changes.texts) > 0 && (exists || known.recorded[0] != '\0'))
-		log_line("the user %s %s", name,
+	s->name = name;
+	KV_TRY(st == ST_NOT_FOUND ? ST_OK : st);
+	return marker_read(store, record_of(name), &s->recorded);
+}
+
+/* Sends what was edited in the line. */
+static Status
+send_user(kv_client *c, const Stored *s, const AclUser *u, Passwords *p)
+{
+	bool exists = s->shown[0] != '\0', has_record = s->recorded[0] != '\0';
+	AclChanges changes = { 0 };
+	Status st = passwords_change(p, &changes);
+	size_t n;
+
+	if (st == ST_OK && exists && has_record)
+		st = acl_change_edited_rights(u, slice_str(s->recorded), slice_str(s->shown), &changes);
+	else if (st == ST_OK)
+		st = acl_change_rights(u, slice_str(s->shown), &changes);
+	n = ARRAY_COUNT(changes.texts);
+	if (st == ST_OK && n > 0)
+		st = user_request(c, exists ? KV_USER_CHANGE : KV_USER_ADD, s->name, changes.texts.items, n, NULL);
+	if (st == ST_OK && n > 0 && (exists || has_record))
+		log_line("the user %s %s", s->name,
 				 !exists     ? "was deleted, and is made anew with the new password of the directives"
-				 : v != NULL ? "has got the passwords of the directives, and their changes of permissions"
+				 : p->writes ? "has got the passwords of the directives, and their changes of permissions"
 							 : "has got the changes of permissions in the directives");
 	acl_changes_free(&changes);
 	return st;
 }
 
-/* A full disk must not prevent the start. Without this marker, the next start only applies the whole line again. */
+/* A full disk must not prevent the start. Without the record, the next start only applies the whole line again. */
 static Status
-record_permissions(const char *store, const char *name, const AclUser *u)
+write_record(const char *store, const char *name, const char *text)
+{
+	if (marker_write(store, record_of(name), text) == ST_OK)
+		return ST_OK;
+	log_line("the next start undoes what kvctl changes in the user %s: %s", name, status_detail());
+	return marker_remove(store, record_of(name));
+}
+
+static Status
+record_line(const char *store, const char *name, const AclUser *u, const Passwords *p)
 {
 	Buf text = { 0 };
 	Status st = buf_printf(&text, "%s\n", name);
 
 	if (st == ST_OK)
+		st = passwords_describe(p, &text);
+	if (st == ST_OK)
 		st = acl_describe_rights(u, &text);
 	if (st == ST_OK)
-		st = marker_write(store, permissions_marker_of(name),
-						  text_of("%.*s", (int) text.len, (char *) text.data));
+		st = write_record(store, name, text_of("%.*s", (int) text.len, (char *) text.data));
 	buf_free(&text);
-	if (st == ST_OK)
-		return ST_OK;
-	log_line("the next start undoes what kvctl changes in the user %s: %s", name, status_detail());
-	return marker_remove(store, permissions_marker_of(name));
+	return st;
 }
 
 static Status
@@ -158,7 +130,7 @@ explain_kept_permissions(kv_client *c, const char *name, const AclUser *u)
 {
 	AclChanges changes = { 0 };
 	const char *shown;
-	Status st = ask(c, KV_USER_SHOW, name, NULL, &shown);
+	Status st = ask(c, KV_USER_SHOW, name, &shown);
 
 	if (st == ST_OK)
 		st = acl_change_rights(u, slice_str(shown), &changes);
@@ -168,44 +140,66 @@ explain_kept_permissions(kv_client *c, const char *name, const AclUser *u)
 	return st;
 }
 
-/*
- * Creates or updates a user. With `is_forced` it gets the passwords of `a` even if those have not changed. Its marker
- * file is written first, so that a later start can always remove the user.
- */
+/* Creates or updates a user. Its marker file is written first, so that a later start can always remove the user. */
 static Status
-store_user(const char *store, kv_client *c, const Account *a, bool is_forced)
+store_user(const char *store, kv_client *c, const Account *a, PasswordOrigin origin)
 {
-	const char *marker = marker_path(store, marker_of(a->name));
-	AclVerifiers v = { 0 };
-	PasswordEdit edit = is_forced ? PASSWORDS_NEW : compare_passwords(marker, a, &v);
 	AclUser u = a->user;
-	Known known;
-	Status st = ask(c, KV_USER_SHOW, a->name, NULL, &known.shown);
-	bool is_revoked, renews;
+	Passwords p;
+	Stored s;
+	Status st;
 
-	KV_TRY(st == ST_NOT_FOUND ? ST_OK : st);
-	KV_TRY(marker_read(store, permissions_marker_of(a->name), &known.recorded));
-	is_revoked = edit != PASSWORDS_NEW && known.recorded[0] != '\0' && !shows_passwords(known.shown, &v);
-	renews = !is_revoked && (edit != PASSWORDS_SAME || !shows_passwords(known.shown, &v));
-	if (is_revoked)
-		log_line(st == ST_OK ? "the user %s keeps the password from kvctl until the directives have a new one"
-							 : "kvctl has deleted the user %s, so it stays deleted until the directives have "
-							   "a new password",
-				 a->name);
-	if (is_revoked && st == ST_NOT_FOUND)
+	KV_TRY(look_up(store, c, a->name, &s));
+	KV_TRY(passwords_review(c, &s, &u, origin, &p));
+	if (s.shown[0] == '\0' && !p.writes) {
+		log_line(
+			"kvctl has deleted the user %s, so it stays deleted until the directives have a new password",
+			a->name);
 		return ST_OK;
-	if (!fs_is_file(marker))
-		KV_TRY(fs_replace_file(marker, "", 0));
-	st = send_user(c, a->name, &u, known, renews ? &v : NULL);
+	}
+	if (p.has_revoked)
+		log_line("kvctl has revoked a password that the directives give the user %s, so it stays invalid",
+				 a->name);
+	/* The marker of 0.7 has the verifiers of the former passwords. */
+	if (p.writes || !marker_exists(store, marker_of(a->name)))
+		KV_TRY(marker_write(store, marker_of(a->name), ""));
+	st = send_user(c, &s, &u, &p);
 	/* A server that is held at the feature level of 0.7 has no grants for channels, and may not need them. */
 	if (st == ST_BAD_REQUEST && acl_drop_channel_grants(&u))
-		st = send_user(c, a->name, &u, known, renews ? &v : NULL);
+		st = send_user(c, &s, &u, &p);
 	if (st != ST_OK)
 		return status_prefix(st, "the user %s", a->name);
-	if (renews)
-		KV_TRY(fs_replace_file(marker, &v, size_of_verifiers(a)));
-	KV_TRY(record_permissions(store, a->name, &u));
+	KV_TRY(record_line(store, a->name, &u, &p));
 	return explain_kept_permissions(c, a->name, &u);
+}
+
+/* Disables the user of a line that is off, and changes nothing else. The record lets `on` end that. */
+static Status
+disable_user(const char *store, kv_client *c, const char *name)
+{
+	const Slice change = slice_str("disabled=yes");
+	Stored s;
+	Status st;
+
+	KV_TRY(look_up(store, c, name, &s));
+	if (!marker_exists(store, marker_of(name)) || s.shown[0] == '\0' || strstr(s.shown, DISABLED) != NULL)
+		return ST_OK;
+	if (s.recorded[0] != '\0' && strstr(s.recorded, DISABLED) == NULL)
+		KV_TRY(write_record(store, name, text_of("%s" DISABLED "yes\n", s.recorded)));
+	st = user_request(c, KV_USER_CHANGE, name, &change, 1, NULL);
+	return st == ST_OK ? ST_OK : status_prefix(st, "the user %s", name);
+}
+
+/* Sets *out if the server has this user as an administrator that can log in. */
+static Status
+is_working_admin(kv_client *c, const char *name, bool *out)
+{
+	const char *shown;
+	Status st = ask(c, KV_USER_SHOW, name, &shown);
+
+	*out = strstr(shown, "\tadmin\t") != NULL && strstr(shown, "\tsalt\t") != NULL &&
+		   strstr(shown, DISABLED) == NULL;
+	return st == ST_NOT_FOUND ? ST_OK : st;
 }
 
 static Status
@@ -213,22 +207,27 @@ store_keeper(const char *store, kv_client *c)
 {
 	Account *keeper = room_of(sizeof *keeper);
 	uint8_t secret[SHA256_SIZE];
+	bool works;
 
+	KV_TRY(is_working_admin(c, KEEPER, &works));
+	if (works)
+		return ST_OK;
 	KV_TRY(proc_random(secret, sizeof secret));
 	acl_make_admin(keeper, KEEPER, hex_of(secret, sizeof secret));
-	return store_user(store, c, keeper, ask(c, KV_USER_SHOW, KEEPER, NULL, NULL) == ST_NOT_FOUND);
+	KV_TRY(marker_remove(store, record_of(KEEPER)));
+	return store_user(store, c, keeper, PASSWORD_OF_LINE);
 }
 
-/* The second marker goes first, so that a line that comes back counts as new. */
+/* The record goes first, so that a line that comes back counts as new. */
 static Status
 delete_user(const char *store, kv_client *c, const char *name)
 {
 	Status st;
 
-	KV_TRY(marker_remove(store, permissions_marker_of(name)));
-	st = ask(c, KV_USER_SHOW, name, NULL, NULL);
+	KV_TRY(marker_remove(store, record_of(name)));
+	st = ask(c, KV_USER_SHOW, name, NULL);
 	if (st == ST_OK)
-		st = ask(c, KV_USER_DELETE, name, NULL, NULL);
+		st = ask(c, KV_USER_DELETE, name, NULL);
 	return st == ST_NOT_FOUND ? ST_OK : st;
 }
 
@@ -238,7 +237,7 @@ set_mode(kv_client *c, const char *mode)
 	kv_bytes change = kv_str(text_of("mode=%s", mode));
 	const char *shown;
 
-	KV_TRY(ask(c, KV_USER_MODE, NULL, NULL, &shown));
+	KV_TRY(ask(c, KV_USER_MODE, NULL, &shown));
 	return strstr(shown, mode) != NULL
 			   ? ST_OK
 			   : (Status) kv_user(c, KV_USER_MODE, NULL, &change, 1, TIMEOUT_MS, NULL);
@@ -248,8 +247,8 @@ static bool
 is_wanted(const Accounts *all, const char *name)
 {
 	for (int i = 0; i < all->n; i++)
-		if (all->account[i].user.passwords > 0 && strcmp(all->account[i].name, name) == 0)
-			return true;
+		if (strcmp(all->account[i].name, name) == 0)
+			return all->account[i].user.passwords > 0 || !all->account[i].user.is_on;
 	return false;
 }
 
@@ -263,13 +262,17 @@ admits_only_locals(const Accounts *all)
 	return all->is_open && options.protected_mode.number && listeners_reach_others();
 }
 
-static bool
-needs_keeper(const Accounts *all)
+/* An administrator of the lines counts only if kvctl has not deleted, disabled or demoted it. */
+static Status
+needs_keeper(kv_client *c, const Accounts *all, bool *out)
 {
-	for (int i = 0; i < all->n; i++)
-		if (all->account[i].user.passwords > 0 && acl_is_admin(&all->account[i].user))
-			return false;
-	return !all->is_open || admits_only_locals(all);
+	bool has_admin = false;
+
+	for (const Account *a = all->account; a < all->account + all->n && !has_admin; a++)
+		if (a->user.passwords > 0 && acl_is_admin(&a->user))
+			KV_TRY(is_working_admin(c, a->name, &has_admin));
+	*out = !has_admin && (!all->is_open || admits_only_locals(all));
+	return ST_OK;
 }
 
 static Status
@@ -332,7 +335,7 @@ accounts_list_others(const char *store, kv_client *c, const char **names)
 	const char *line;
 
 	*names = "";
-	KV_TRY(ask(c, KV_USER_LIST, NULL, NULL, &line));
+	KV_TRY(ask(c, KV_USER_LIST, NULL, &line));
 	while ((line = strchr(line, '\n')) != NULL) {
 		const char *name = text_of("%.*s", (int) strcspn(line + 1, "\t\n"), line + 1);
 
@@ -349,26 +352,38 @@ is_in_scope(const Account *a, AccountsScope scope)
 	return scope == ACCOUNTS_ALL || (scope == ACCOUNTS_DEFAULT && strcmp(a->name, "default") == 0);
 }
 
+static Status
+store_users(const char *store, kv_client *c, const Accounts *all, AccountsScope scope, bool admins)
+{
+	for (const Account *a = all->account; a < all->account + all->n; a++) {
+		if (!is_in_scope(a, scope))
+			continue;
+		if (!a->user.is_on && !admins)
+			KV_TRY(disable_user(store, c, a->name));
+		else if (a->user.passwords > 0 && acl_is_admin(&a->user) == admins)
+			KV_TRY(store_user(store, c, a, scope == ACCOUNTS_DEFAULT ? PASSWORD_SET : PASSWORD_OF_LINE));
+	}
+	return ST_OK;
+}
+
 /* Administrators are added first and removed last, because kvd refuses to lose its only administrator. */
 Status
 accounts_apply(const char *store, kv_client *c, AccountsScope scope)
 {
 	const Marked *marked = NULL;
+	bool has_keeper;
 	Accounts all;
 
 	KV_TRY(acl_accounts(&all));
-	if (needs_keeper(&all))
+	KV_TRY(store_users(store, c, &all, scope, true));
+	KV_TRY(needs_keeper(c, &all, &has_keeper));
+	if (has_keeper)
 		KV_TRY(store_keeper(store, c));
-	for (int admins = 1; admins >= 0; admins--) {
-		for (const Account *a = all.account; a < all.account + all.n; a++)
-			if (a->user.passwords > 0 && acl_is_admin(&a->user) == admins && is_in_scope(a, scope))
-				KV_TRY(store_user(store, c, a, scope == ACCOUNTS_DEFAULT));
-		if (admins)
-			KV_TRY(update_mode(store, c, &all));
-	}
+	KV_TRY(update_mode(store, c, &all));
+	KV_TRY(store_users(store, c, &all, scope, false));
 	KV_TRY(fs_list(store, collect_marked, (void *) &marked));
 	for (; marked != NULL; marked = marked->next) {
-		if (is_wanted(&all, marked->name) || (strcmp(marked->name, KEEPER) == 0 && needs_keeper(&all)))
+		if (is_wanted(&all, marked->name) || (strcmp(marked->name, KEEPER) == 0 && has_keeper))
 			continue;
 		KV_TRY(delete_user(store, c, marked->name));
 		KV_TRY(marker_remove(store, marker_of(marked->name)));

@@ -200,7 +200,7 @@ check_account(Account *a)
 	return a->user.more.len > 0 && !is_accepted(a) ? refuse_more(a) : nullptr;
 }
 
-/* A user that is off gets no password, so that it is not stored, and its rules do not matter. */
+/* A user that is off gets no password, so that it is only disabled, and its rules do not matter. */
 static Status
 add_account(Accounts *all, const UserLine *line)
 {

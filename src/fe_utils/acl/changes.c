@@ -43,8 +43,8 @@ add_change(AclChanges *c, const char *word, Slice value, const char *ending)
  * Both passwords of a user are stored in the same way, so one hash decides for the other password, too. HMAC replaces a
  * key of more than one block by its SHA-256. So the verifier of a long text would accept Redis' hash as a password.
  */
-static bool
-is_hashed(const AclUser *u)
+bool
+acl_needs_hashes(const AclUser *u)
 {
 	for (int i = 0; i < u->passwords; i++)
 		if (u->password[i].text.data == nullptr || u->password[i].text.len > SHA256_BLOCK)
@@ -70,7 +70,7 @@ derive_keys(const AclUser *u, bool from_hashes, uint32_t rounds, AclVerifiers *v
 void
 acl_derive_keys(const AclUser *u, AclVerifiers *v)
 {
-	derive_keys(u, is_hashed(u), SCRAM_ROUNDS_TYPED, v);
+	derive_keys(u, acl_needs_hashes(u), SCRAM_ROUNDS_TYPED, v);
 }
 
 Status
@@ -101,7 +101,7 @@ acl_compare_passwords(const AclUser *u, const char *shown, AclChanges *c)
 	uint32_t rounds = 0;
 	AclVerifiers v;
 
-	if (strstr(shown, "\tsalt\t") == nullptr || (!from_hashes && is_hashed(u)))
+	if (strstr(shown, "\tsalt\t") == nullptr || (!from_hashes && acl_needs_hashes(u)))
 		return ST_OK;
 	KV_TRY(acl_take_salt(shown, &rounds, v.salt));
 	derive_keys(u, from_hashes, rounds, &v);
@@ -124,7 +124,7 @@ acl_change_passwords(const AclUser *u, AclVerifiers *v, AclChanges *c)
 	acl_derive_keys(u, v);
 	for (int i = 0; i < u->passwords; i++) {
 		scram_verifier_text(SCRAM_ROUNDS_TYPED, v->salt, &v->keys[i], verifier);
-		KV_TRY(add_change(c, words[is_hashed(u)][i], slice_str(verifier), ""));
+		KV_TRY(add_change(c, words[acl_needs_hashes(u)][i], slice_str(verifier), ""));
 		is_short |= u->password[i].text.data != nullptr && u->password[i].text.len < USER_PASSWORD_MIN;
 	}
 	return is_short ? add_change(c, "short", slice_str("yes"), "") : ST_OK;
@@ -163,12 +163,15 @@ list_properties(const AclUser *u, AclChanges *c)
 
 		if (g->kind == GRANT_DENIAL)
 			KV_TRY(add_change(c, "deny", g->text, ""));
+		else if (g->kind == GRANT_GROUP)
+			KV_TRY(add_change(c, "group", g->text, ""));
 		else if (g->kind != GRANT_CLUSTER)
 			KV_TRY(add_change(c, g->kind == GRANT_CHANNEL ? "channel" : "grant", g->text, ending));
 	}
 	KV_TRY(add_flag(c, "admin", (cluster & PERM_ADMIN) != 0));
 	KV_TRY(add_flag(c, "monitor", (cluster & PERM_MONITOR) != 0));
 	KV_TRY(add_flag(c, "script", (cluster & PERM_SCRIPT) != 0));
+	KV_TRY(add_flag(c, "backup", (cluster & PERM_BACKUP) != 0));
 	KV_TRY(add_flag(c, "no_flush", (u->rights.flags & USER_NO_FLUSH) != 0));
 	return add_flag(c, "disabled", !u->is_on);
 }
@@ -243,72 +246,5 @@ acl_describe_rights(const AclUser *u, Buf *out)
 			st = buf_append(out, "\n", 1);
 	}
 	acl_changes_free(&all);
-	return st;
-}
-
-static bool
-has_change(const AclChanges *c, Slice text)
-{
-	for (size_t i = 0; i < ARRAY_COUNT(c->texts); i++)
-		if (slice_eq(c->texts.items[i], text))
-			return true;
-	return false;
-}
-
-static bool
-has_line(Slice shown, Slice ending)
-{
-	while (shown.len > 0)
-		if (slice_has_suffix(slice_take_until(&shown, '\n'), ending))
-			return true;
-	return false;
-}
-
-/* Sets *is_revoked if `change` grants a part of a prefix that `before` has, and that `shown` no longer has so. */
-static Status
-find_revocation(Slice change, Slice before, Slice shown, bool *is_revoked)
-{
-	Slice word = slice_take_until(&change, '=');
-	Buf prefix = {};
-	Status st = ST_OK;
-
-	*is_revoked = false;
-	if (!slice_eq(word, slice_str("grant")) && !slice_eq(word, slice_str("channel")))
-		return ST_OK;
-	while (before.len > 0 && st == ST_OK && !*is_revoked) {
-		Slice line = slice_take_until(&before, '\n'), value = line;
-
-		(void) slice_take_until(&value, '\t');
-		if (!slice_eq(slice_take_until(&value, '\t'), word) || has_line(shown, line))
-			continue;
-		while (value.len > 0 && value.data[--value.len] != '=')
-			continue;
-		buf_clear(&prefix);
-		st = unescape(&prefix, (const char *) value.data, value.len);
-		*is_revoked = slice_has_prefix(change, slice_buf(&prefix));
-	}
-	buf_free(&prefix);
-	return st;
-}
-
-Status
-acl_change_edited_rights(const AclUser *u, Slice before, Slice shown, AclChanges *c)
-{
-	AclChanges edited = {}, needed = {};
-	Status st = acl_change_rights(u, before, &edited);
-
-	if (st == ST_OK)
-		st = acl_change_rights(u, shown, &needed);
-	for (size_t i = 0; i < ARRAY_COUNT(needed.texts) && st == ST_OK; i++) {
-		Slice text = needed.texts.items[i];
-		bool is_revoked;
-
-		st = find_revocation(text, before, shown, &is_revoked);
-		if (st == ST_OK && !is_revoked && has_change(&edited, text) &&
-			(st = acl_keep(&c->memory, text, &text)) == ST_OK)
-			st = buf_append(&c->texts.buf, &text, sizeof text);
-	}
-	acl_changes_free(&edited);
-	acl_changes_free(&needed);
 	return st;
 }

@@ -97,6 +97,8 @@ typedef struct AclVerifiers {
 	uint8_t salt[SCRAM_SALT];
 	ScramKeys keys[2];
 } AclVerifiers;
+/* Returns true if the user's verifiers have to be made from Redis' hashes, and not from the passwords' texts. */
+bool acl_needs_hashes(const AclUser *u);
 /* Computes v->keys with v->salt. REQUIRES that the user has at most two passwords. */
 void acl_derive_keys(const AclUser *u, AclVerifiers *v);
 /* Reads the rounds and the salt of a stored password from the server's description of its user. */
@@ -115,7 +117,9 @@ KV_CHECK Status acl_change_passwords(const AclUser *u, AclVerifiers *v, AclChang
 KV_CHECK Status acl_change_rights(const AclUser *u, Slice shown, AclChanges *c);
 /* Appends the permissions of `u` in the form of the server's descriptions, without the name. */
 KV_CHECK Status acl_describe_rights(const AclUser *u, Buf *out);
-/* Like acl_change_rights(), but adds only those changes in which `u` also differs from the description `before`. */
+
+/* ---- merge.c */
+/* Like acl_change_rights(), but it leaves the stored permissions wherever `u` allows the same as the description `before`. */
 KV_CHECK Status acl_change_edited_rights(const AclUser *u, Slice before, Slice shown, AclChanges *c);
 
 #endif
