@@ -377,11 +377,24 @@ next_reverse(Scan *sc, Entry *out)
 	return !it->valid && it->status != ST_OK ? it->status : ST_NOT_FOUND;
 }
 
+static __attribute__((noinline)) Status
+admit_entry(const Scan *sc, const Entry *stored)
+{
+	Entry e = *stored;
+
+	read_leave_value_out(&e);
+	if (e.typed && stored->kind == ENTRY_PUT && sc->snapshot->joins_chunks)
+		KV_TRY(chunks_join(sc->snapshot->at, e.key, NULL, &e));
+	return e.value.len < SNAPSHOT_ADMITTED_BYTES ? ST_OK : sc->snapshot->admit_value(e.value.len);
+}
+
 static inline Status
 next_stored(Scan *sc, Entry *out)
 {
 	KV_TRY(sc->reverse ? next_reverse(sc, out) : next_forward(sc, out));
 	dead_walk_break(&sc->dead);
+	if (sc->snapshot->admit_value != NULL && !sc->keys_only)
+		KV_TRY(admit_entry(sc, out));
 	if (out->kind == ENTRY_PUT)
 		return ST_OK;
 	if (sc->keys_only)

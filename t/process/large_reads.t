@@ -11,6 +11,7 @@ use FindBin;
 use lib "$FindBin::Bin/..";
 use IO::Select;
 use Kvd::Container;
+use Kvd::Http;
 use Kvd::Redis;
 use Kvd::Test;
 
@@ -24,31 +25,34 @@ my $value = 'v' x BYTES;
 my $whole = '$' . BYTES . "\r\n$value\r\n";
 my $r = Kvd::Redis->new($node->port);
 $r->call(SET => 'in a file', $value);
+$r->call(HSET => 'hash', field => $value);
 $node->client->checkpoint;
 
 # Returns how many clients get the value, and how many neither that nor the reason. They read once `$begun` answers do.
 sub read_at_once
 {
-	my ($begun) = @_;
-	my %client = map { ($_->socket => $_) } map { Kvd::Redis->new($node->port) } 1 .. CLIENTS;
+	my ($begun, $request) = @_;
+	my %client = map { ($_->socket => $_) } map { (ref $request ? 'Kvd::Redis' : 'Kvd::Http')->new($node->port) } 1 .. CLIENTS;
 	my $select = IO::Select->new(map { $_->socket } values %client);
 	my @answers;
-	$_->send_bytes(Kvd::Redis::encoded(GET => 'in a file')) for values %client;
+	ref $request ? $_->send_bytes(Kvd::Redis::encoded(@$request)) : $_->send_request(GET => $request) for values %client;
 	poll_until(sub { $container->sample($node); $begun <= (() = $select->can_read(0)) }, 120, 'answers to begin');
 	while (my ($socket) = $select->count ? $select->can_read(120) : ()) {
 		$container->sample($node);
 		push @answers, eval { $client{$socket}->answer } // 'closed';
 		$select->remove($socket);
 	}
-	my $right = grep { $_ eq $whole } @answers;
-	return ($right, CLIENTS - $right - grep {/\A-.*(?:run fewer large ones|max_backends)/} @answers);
+	$_ = $_->{body} for grep {ref} @answers;
+	my $right = grep { index($_, $value) >= 0 } @answers;
+	return ($right, CLIENTS - $right - grep { length() < BYTES && /run fewer large ones|max_backends/ } @answers);
 }
 
-for ([ 'do not read', CLIENTS, 0 ], [ 'read at once from a full disk', 1, 1 ], [ 'do not read there', CLIENTS, 1 ]) {
-	my ($what, $begun, $is_full) = @$_;
+for ([ 'do not read', CLIENTS, 0 ], [ 'read at once from a full disk', 1, 1 ], [ 'do not read there', CLIENTS, 1 ],
+	[ 'ask for a hash', CLIENTS, 1, [qw(HGETALL hash)] ], [ 'scan by HTTP', CLIENTS, 1, '/v1/scan?prefix=in' ]) {
+	my ($what, $begun, $is_full, $request) = @$_;
 	$node->kvctl(qw(config set disk_reserve 1000TB)) if $is_full;
 	poll_until(sub { $node->client->stats->{'space.full'} == $is_full }, 60, 'the disk to be full');
-	my ($right, $wrong) = read_at_once($begun);
+	my ($right, $wrong) = read_at_once($begun, $request // [ GET => 'in a file' ]);
 	ok($container->peak_mb < LIMIT_MB && $node->log !~ /ended by signal/,
 		"the node stays within its limit with clients that $what") or diag $container->peak_mb, ' MB';
 	cmp_ok($right, '>', 0, '... of which some get the value');

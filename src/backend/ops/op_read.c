@@ -124,7 +124,7 @@ start_granted_read(Client *c, const ReadOptions *o)
 	kvstore_begin_read(&c->snapshot, g->time_ms);
 	if (g->way == WAY_STALE)
 		c->snapshot.log_time = kvstore_read_time(&c->snapshot);
-	c->read.is_open = c->snapshot.hides_hashes = c->snapshot.joins_chunks = true;
+	op_open_read(c);
 	if (wal_generation() != g->generation)
 		return give_up(c, WAY_UNCONFIRMED);
 	c->read.is_shared = true;
@@ -165,7 +165,7 @@ start_read(Client *c, const ReadOptions *o)
 		kvstore_begin_read(&c->snapshot, now);
 	else
 		KV_TRY(read_begin_page(&c->snapshot, now, snapshot_position(c, o->snapshot)));
-	c->read.is_open = c->snapshot.hides_hashes = c->snapshot.joins_chunks = true;
+	op_open_read(c);
 	/*
 	 * If this node was deposed between the barrier and the snapshot, it may have applied what the new leader has not
 	 * yet: a later read there could return older data than this one.
@@ -192,7 +192,7 @@ op_begin_read_at_once(Client *c)
 	if ((c->own.told_version | c->own.version) != 0 || !replstate_reads_at_once(generation))
 		return false;
 	kvstore_begin_read(&c->snapshot, KVSTORE_ASK_CLOCK);
-	c->read.is_open = c->snapshot.hides_hashes = c->snapshot.joins_chunks = true;
+	op_open_read(c);
 	c->read.is_shared = false;
 	c->read.freshness = READ_LINEARIZABLE;
 	/* Leadership and permissions are checked after the snapshot, so it contains no change that these checks miss. */

@@ -7,7 +7,6 @@
  */
 #include "backend/seen_bounds.h"
 #include "backend/shards.h"
-#include "backend/work.h"
 #include "common/kv_assert.h"
 #include "op_wait.h"
 #include "ops_internal.h"
@@ -309,28 +308,10 @@ look_up_checked(Client *c, Slice key, Status (*look_up)(Snapshot *s, Slice key, 
 	return st;
 }
 
-/* Waits for the memory that the key's value needs, if that is large. The read that follows reports other failures. */
-static Status
-admit_value(Snapshot *s, Slice key)
-{
-	Entry e;
-
-	if (kvstore_peek(s, key, &e) != ST_OK || e.value.len < WORK_MEMORY_STEP)
-		return ST_OK;
-	return node_memory_admit_value(e.value.len);
-}
-
-static Status
-get_when_admitted(Snapshot *s, Slice key, Entry *e)
-{
-	KV_TRY(admit_value(s, key));
-	return kvstore_get(s, key, e);
-}
-
 Status
 op_get_checked(Client *c, Slice key, Entry *e)
 {
-	return look_up_checked(c, key, op_reads_need_admission(c) ? get_when_admitted : kvstore_get, e);
+	return look_up_checked(c, key, kvstore_get, e);
 }
 
 Status
@@ -342,10 +323,6 @@ op_peek_internal(Client *c, Slice key, Entry *e)
 int
 op_get_many_checked(Client *c, const Slice *keys, int n, Entry *e, Status *found)
 {
-	/* A batch reads a large value from a file only for its first key. */
-	if (n > 0 && op_reads_need_admission(c) && op_check_read(c, keys[0]) == ST_OK &&
-		(found[0] = admit_value(&c->snapshot, keys[0])) != ST_OK)
-		return 1;
 	n = kvstore_get_many(&c->snapshot, keys, n, e, found);
 	for (int i = 0; i < n; i++) {
 		Status st;

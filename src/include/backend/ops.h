@@ -88,12 +88,18 @@ KV_CHECK Status op_shard_read(Client *c, Slice first, Slice end);
 KV_CHECK Status op_get_checked(Client *c, Slice key, Entry *e);
 int op_get_many_checked(Client *c, const Slice *keys, int n, Entry *e, Status *found);
 
-/* Does a read of a large value have to wait for memory? Hundreds of backends could exceed a small node's limit. */
-static inline bool
-op_reads_need_admission(const Client *c)
+/*
+ * Makes the snapshot that has just been taken the client's open read. Hundreds of backends that read a large value could
+ * exceed a small node's limit, so there such reads wait for memory.
+ */
+static inline void
+op_open_read(Client *c)
 {
-	return !c->pooled && node_memory_is_scarce();
+	c->read.is_open = c->snapshot.hides_hashes = c->snapshot.joins_chunks = true;
+	if (!c->pooled && node_memory_is_scarce())
+		c->snapshot.admit_value = node_memory_admit_value;
 }
+
 /*
  * Checks that the open read may see this internal key. Every read by key has to call this. Returns DENIED or
  * LOGIN_NEEDED if the client lacks the permission, WRONG_SHARD if the key is another shard's as of the snapshot, and
@@ -247,8 +253,7 @@ op_get_any(Client *c, Slice key, Entry *e)
 {
 	Status st;
 
-	if (shard_number() != 0 || !permissions_reads(key) || key_accesses_are_tracked ||
-		op_reads_need_admission(c))
+	if (shard_number() != 0 || !permissions_reads(key) || key_accesses_are_tracked)
 		return op_get_checked(c, key, e);
 	st = kvstore_get(&c->snapshot, key, e);
 	if (st != ST_NEEDS_BACKEND)
@@ -285,7 +290,7 @@ op_get_many(Client *c, const Slice *keys, int n, Entry *e, Status *found)
 
 	while (known < n && key_span_has(&my_client->permissions.reads, keys[known]))
 		known++;
-	if (shard_number() != 0 || known < n || key_accesses_are_tracked || op_reads_need_admission(c)) {
+	if (shard_number() != 0 || known < n || key_accesses_are_tracked) {
 		n = op_get_many_checked(c, keys, n, e, found);
 	} else {
 		n = kvstore_get_many(&c->snapshot, keys, n, e, found);

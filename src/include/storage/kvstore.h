@@ -172,7 +172,13 @@ typedef struct Snapshot {
 	bool hides_hashes;  /* a hash whose fields have all expired is absent */
 	Lsn hidden_hash;    /* the version of the last such hash that was met; 0: none */
 	uint64_t fields_until; /* the fields and hashes that were read as live stay so until then; 0: for ever */
+	/*
+	 * Unless it is NULL, gets and scans call this before they give a value of SNAPSHOT_ADMITTED_BYTES or more, and fail
+	 * with its failure. A client's read sets it while the node is short of memory.
+	 */
+	Status (*admit_value)(size_t len);
 } Snapshot;
+#define SNAPSHOT_ADMITTED_BYTES ((size_t) 1 << 20)
 
 static inline void
 snapshot_rely_on_field(Snapshot *s, uint64_t deadline)
