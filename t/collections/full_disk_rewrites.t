@@ -15,7 +15,7 @@ use Kvd::Test;
 use Kvd::Volume;
 
 use constant { MB => 1 << 20, VOLUME_MB => 128, RESERVE_MB => 36, LISTS => 500 };
-use constant { WORKERS => 8, ROUNDS => 3, PIPELINE => 40 };
+use constant { WORKERS => 8, ROUNDS => 3, PIPELINE => 40, FILMS => 3, FILM_MB => 10 };
 
 Kvd::Volume->or_skip;
 seed();
@@ -33,6 +33,7 @@ $r->call(RPUSH => "list$_", @elements) for 1 .. LISTS;
 my $job = join '', @elements[ 0 .. 9 ];
 $r->call(RPUSH => $_, $job) for qw(jobs jobs taken);
 $r->call(RPUSH => 'short', @elements[ 0 .. 9 ]);
+$r->call(RPUSH => 'films', pack 'N*', map { rand 2**32 } 1 .. FILM_MB * MB / 4) for 1 .. FILMS;
 $node->client->checkpoint;
 poll_until(sub {
 	$volume->leave_free((RESERVE_MB - 1) * MB);
@@ -56,6 +57,11 @@ for (1 .. ROUNDS) {
 is_deeply([ grep { !/writes a large value anew/ } keys %errors ], [], 'the pops work, or ask for patience');
 cmp_ok($least, '>', 10, '... and leave room');
 unlike($node->log, qr/No space left/, '... in which no compaction fails');
+
+my @refusals = grep {/\A-/} map { $r->ask([qw(LMOVE films shown LEFT RIGHT)]) } 1 .. FILMS;
+is_deeply([ grep { !/writes a large value anew/ } @refusals ], [], 'a job of megabytes moves, or is refused');
+cmp_ok(free_mb(), '>', 10, '... which leaves room, too');
+unlike(($r->ask([qw(LPOP films)]))[0], qr/\A-/, '... and it can be popped');
 
 $volume->leave_free(14 * MB);
 is($r->call(qw(LMOVE jobs taken LEFT RIGHT)), $job, 'with less than half of the reserve, a large job still moves');
