@@ -54,6 +54,22 @@ subtest 'one node' => sub {
 	$node->stop;
 };
 
+subtest 'collections whose elements differ much in size' => sub {
+	my $node = Kvd::Test->new('sizes')->init->start;
+	my %size = (jobs => [ 10, 1_000_000 ], notes => [ 3000, 100 ], texts => [ 300, 3000 ]);
+	my $r = redis($node);
+	for my $key (keys %size) {
+		$r->ask(map { [ RPUSH => $key, 'x' x $size{$key}[1] ] } 1 .. $size{$key}[0]);
+	}
+	$node->kvctl(qw(checkpoint --compact));
+	my %bytes = map { @$_[ 4, 3 ] } grep { $_->[0] eq 'key' } rows($node, 'usage');
+	for my $key (sort keys %size) {
+		my $ratio = $bytes{$key} / ($size{$key}[0] * $size{$key}[1]);
+		ok($ratio >= 1 && $ratio < 1.5, "$key has its own bytes") or diag $bytes{$key};
+	}
+	$node->stop;
+};
+
 sub some_prefixes
 {
 	my ($placement) = @_;

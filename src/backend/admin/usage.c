@@ -5,11 +5,13 @@
 
 #include <stdlib.h>
 
+#include "backend/collection.h"
 #include "backend/ops.h"
 #include "backend/permissions.h"
 #include "backend/work.h"
 #include "port/clock.h"
-#include "storage/part_keys.h"
+#include "storage/chunks.h"
+#include "types/chunk_head.h"
 
 /* With hashed keys, a group may be dropped and come again. That needs more groups than this, and so small ones. */
 #define GROUPS_KEPT 16384
@@ -24,7 +26,9 @@ typedef struct Walk {
 	/* The group of the last key, with the sums of its run of keys, which the table does not have yet. */
 	Buf group;
 	uint64_t run_keys, run_bytes;
-	Buf name, first_part, last_part;
+	Buf name;
+	/* A collection with parts, which is sampled when the scan has ended. The key is empty if there is none. */
+	Buf large_key, large_head;
 } Walk;
 
 Usage
@@ -125,42 +129,14 @@ group_of(Slice key, size_t prefix_len)
 	return slice_of(key.data, prefix_len);
 }
 
-/* Adds the bytes of a collection's parts to *bytes. */
 static Status
-add_parts(Walk *w, const Entry *e, uint64_t *bytes)
+add_key(Walk *w, Slice internal_key, uint64_t value_bytes)
 {
-	EntrySum sum;
-	uint32_t cuts;
-	bool unbounded;
-	Head head;
-
-	KV_TRY(head_decode(e->value, &head));
-	if (head.generation == 0)
-		return ST_OK;
-	KV_TRY(part_key_prefix(e->key, head.generation, &w->first_part));
-	KV_TRY(slice_prefix_end(slice_buf(&w->first_part), &w->last_part, &unbounded));
-	KV_TRY(kvstore_estimate(slice_buf(&w->first_part), slice_buf(&w->last_part), unbounded, &sum, &cuts));
-	*bytes += sum.bytes;
-	return ST_OK;
-}
-
-/* A ScanVisit. */
-static Status
-count_key(Client *c, void *arg, const Entry *e, bool *stop)
-{
-	Walk *w = arg;
 	UsageTable *keys = &w->usage->keys;
-	Slice key = op_key_at_sort_key(op_sort_key(e->key)), group = group_of(key, w->prefix_len);
-	uint64_t bytes = key.len + e->value.len;
+	Slice key = op_key_at_sort_key(op_sort_key(internal_key)), group = group_of(key, w->prefix_len);
+	uint64_t bytes = key.len + value_bytes;
 	size_t before = keys->rows.n;
 
-	(void) c;
-	*stop = false;
-	/* This read does not advance log time, so expiry goes by the clock. */
-	if (e->expire_ms != 0 && e->expire_ms <= w->now_ms)
-		return ST_OK;
-	if (e->typed)
-		KV_TRY(add_parts(w, e, &bytes));
 	if (w->group.len == 0 || !slice_eq(group, slice_after(slice_buf(&w->group), 1))) {
 		KV_TRY(end_run(w));
 		KV_TRY(set_name(&w->group, w->database, group));
@@ -176,6 +152,49 @@ count_key(Client *c, void *arg, const Entry *e, bool *stop)
 	return ST_OK;
 }
 
+/* A ScanVisit. It stops the scan at a collection with parts, because reading those may renew the read. */
+static Status
+count_key(Client *c, void *arg, const Entry *e, bool *stop)
+{
+	Walk *w = arg;
+	ChunkHead chunks;
+	Head head;
+
+	(void) c;
+	*stop = false;
+	/* This read does not advance log time, so expiry goes by the clock. */
+	if (e->expire_ms != 0 && e->expire_ms <= w->now_ms)
+		return ST_OK;
+	if (!e->typed)
+		return add_key(w, e->key, e->value.len);
+	if (entry_is_chunked(e)) {
+		KV_TRY(chunk_head_decode(e->value, &chunks));
+		return add_key(w, e->key, chunks.length);
+	}
+	KV_TRY(head_decode(e->value, &head));
+	if (head.generation == 0)
+		return add_key(w, e->key, e->value.len);
+	*stop = true;
+	KV_TRY(buf_set(&w->large_head, e->value));
+	return buf_set(&w->large_key, e->key);
+}
+
+/* The store's estimate of a range would spread the large values of a table evenly over all its keys. */
+static Status
+count_large_collection(Client *c, Walk *w)
+{
+	const Entry e = {
+		.key = slice_buf(&w->large_key), .value = slice_buf(&w->large_head), .kind = ENTRY_PUT, .typed = true
+	};
+	uint64_t parts;
+
+	if (e.key.len == 0)
+		return ST_OK;
+	buf_clear(&w->large_key);
+	KV_TRY(op_parts_bytes_of_head(c, &e, &parts));
+	return add_key(w, e.key, e.value.len + parts);
+}
+
 static Status
 walk_range(Client *c, KeyRange range, uint64_t until_ns, Buf *from, Walk *w)
 {
@@ -183,11 +202,13 @@ walk_range(Client *c, KeyRange range, uint64_t until_ns, Buf *from, Walk *w)
 
 	for (;;) {
 		KV_TRY(op_scan(c, &range, false, true, count_key, w, &end));
+		KV_TRY(
+			buf_set(from, end == SCAN_STOPPED ? op_sort_key(slice_buf(&w->large_key)) : slice_buf(&c->key)));
+		KV_TRY(count_large_collection(c, w));
 		if (end == SCAN_DONE)
 			return ST_OK;
 		if (clock_mono_ns() >= until_ns)
 			return ST_TIMEOUT;
-		KV_TRY(buf_set(from, slice_buf(&c->key)));
 		range.from = slice_buf(from);
 		range.after_from = range.skips_audit = true;
 		KV_TRY(work_go_on(c, WORK_STEP));
@@ -241,7 +262,7 @@ usage_walk(Client *c, int database, Slice prefix, uint64_t until_ns, Usage *u)
 	buf_free(&from);
 	buf_free(&w.group);
 	buf_free(&w.name);
-	buf_free(&w.first_part);
-	buf_free(&w.last_part);
+	buf_free(&w.large_key);
+	buf_free(&w.large_head);
 	return ended != ST_OK ? ended : st;
 }

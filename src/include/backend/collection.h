@@ -79,5 +79,7 @@ bool op_collections_changed(size_t open_count);
 KV_CHECK Status op_put_copy(Txn *t, const Entry *e, Slice to, Cause cause);
 /* Estimates the bytes of a collection's parts from a few elements. A stream's groups do not count. */
 KV_CHECK Status op_parts_bytes(Collection *c, uint64_t *bytes);
+/* The same for a head that a scan has given. That counts as no read of its key, and may renew the read. */
+KV_CHECK Status op_parts_bytes_of_head(Client *c, const Entry *head, uint64_t *bytes);
 
 #endif
