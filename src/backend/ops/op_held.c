@@ -185,6 +185,22 @@ held_await(Client *c, uint64_t deadline_ns)
 	return ST_OK;
 }
 
+/*
+ * Can the requests from `h` on go back to the node that has sent them? That is so if this node has lost the lead, and
+ * none of them has written. A frame with writes has a request id instead, by which its sender asks the next leader.
+ */
+static bool
+can_go_back(const Client *c, const HeldAnswer *h)
+{
+	const HeldAnswer *end = c->held.answers.items + ARRAY_COUNT(c->held.answers);
+
+	if (!c->linked || outcome_log_is_on() || c->run.ops > 0 || wal_generation() == h->needs.generation)
+		return false;
+	while (h < end && h->needs.start == 0)
+		h++;
+	return h == end;
+}
+
 static Status
 outcome_of(Client *c, HeldAnswer *h)
 {
@@ -197,6 +213,8 @@ outcome_of(Client *c, HeldAnswer *h)
 								 /* The log record was committed just too late to be applied in time. */
 								 &st))
 		st = status_fail(ST_OUTCOME_UNKNOWN, "no majority has the write within the request's time");
+	if (st != ST_OK && can_go_back(c, h))
+		st = replstate_not_leader();
 	if (st != ST_OK)
 		outcome_log_give_up();
 	c->held.is_dropped = st == ST_NOT_LEADER;
