@@ -113,6 +113,14 @@ for my $request (@sent) {
 	cmp_ok($request->{took} // 'inf', '<=', $deadline + GRACE_S, "... within $deadline s");
 	note sprintf 'it took %.1f s', $request->{took} // 'inf';
 }
+for my $fault (@FAULTS) {
+	my $admin = Kvd::Redis->new($fault->{nodes}[0]->port);
+	$admin->call(AUTH => boss => $fault->{cluster}->password('boss'));
+	my $began = Kvd::Test::now();
+	like($_, qr/$REFUSAL|\A-ERR not done/, "$fault->{name}: CONFIG SET in a pipeline")
+		for $admin->ask(map { [ qw(CONFIG SET slowlog-max-len), $_ ] } 1 .. 2);
+	cmp_ok(Kvd::Test::now() - $began, '<=', NO_LEADER_S + GRACE_S, '... which waits only once');
+}
 for my $cluster (map { $_->{cluster} } @FAULTS) {
 	$cluster->no_crashes;
 	$cluster->kill9($_) for grep { $_->pid } $cluster->nodes;

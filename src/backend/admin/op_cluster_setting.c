@@ -4,6 +4,7 @@
  * All such values are in one replicated system key (storage/cluster_settings.h). Two administrators may change it at
  * once, so it is written only if it still has the version that was read (a Change, user_store.h).
  */
+#include "backend/ops.h"
 #include "backend/shards.h"
 #include "common/config_cluster.h"
 #include "config_change.h"
@@ -27,9 +28,9 @@ op_cluster_has_settings(void)
 	return !config.redis_only && kvstore_level_of_all_shards() >= LEVEL_CLUSTER_SETTINGS;
 }
 
-/* `is_retry` says that another change has just been committed, so the stored value is no deposed leader's. */
+/* REQUIRES confirm_lead(), because a deposed leader's stored value must not make it skip the write. */
 static Status
-try_change(const char *name, const char *value, bool is_retry, Stored *stored, Buf *next)
+try_change(const char *name, const char *value, Stored *stored, Buf *next)
 {
 	Slice text;
 	Change ch;
@@ -39,13 +40,23 @@ try_change(const char *name, const char *value, bool is_retry, Stored *stored, B
 	KV_TRY(buf_set(next, slice_str(CLUSTER_SETTINGS_NONE)));
 	KV_TRY(config_cluster_change(text, name, value, next));
 	/* Many copies of a program set the same value when they start. */
-	if (is_retry && slice_eq(slice_buf(next), slice_buf(&stored->value)))
+	if (slice_eq(slice_buf(next), slice_buf(&stored->value)))
 		return ST_OK;
 	KV_TRY(change_begin(&ch, my_client, WRITE_MS));
 	KV_TRY(change_add(&ch, OP_PUT, cluster_settings_key(), slice_buf(next), stored->version));
 	/* This write is allowed on a full disk, because a setting may be the way out. */
 	my_client->run.next.deletes_only = true;
 	return change_end(&ch);
+}
+
+static Status
+confirm_lead(void)
+{
+	Status st =
+		op_begin_read(my_client, &(ReadOptions){ .freshness = READ_LINEARIZABLE, .timeout_ms = WRITE_MS });
+
+	op_end_read(my_client);
+	return st == ST_TIMEOUT || st == ST_BUSY ? replstate_not_leader() : st;
 }
 
 Status
@@ -67,9 +78,12 @@ cluster_setting_change(const char *name, const char *value)
 		return status_fail(ST_BUSY,
 						   "this shard does not know yet that all are at feature level %d: try again",
 						   LEVEL_CLUSTER_SETTINGS);
+	KV_TRY(
+		op_begin_read(my_client, &(ReadOptions){ .freshness = READ_LINEARIZABLE, .timeout_ms = WRITE_MS }));
+	op_end_read(my_client);
 	KV_TRY(shards_take_shared_change(WRITE_MS));
 	for (int i = 0; i < CHANGE_TRIES && st == ST_CONDITION_FAILED; i++)
-		st = try_change(name, value, i > 0, &stored, &next);
+		st = try_change(name, value, &stored, &next);
 	stored_free(&stored);
 	buf_free(&next);
 	if (st == ST_CONDITION_FAILED)
@@ -85,7 +99,7 @@ op_cluster_setting(const char *name, const char *value)
 	return config_audit_change(name, value, cluster_setting_change(name, value));
 }
 
-/* Sets *follows if this node's copy of the cluster's values has the change. */
+/* Sets *follows if the cluster's values that this process has loaded have the change. */
 static Status
 look_for_change(const char *name, const char *value, Buf *changed, bool *follows)
 {
@@ -93,7 +107,6 @@ look_for_change(const char *name, const char *value, Buf *changed, bool *follows
 	bool is_wanted, is_present;
 
 	buf_clear(changed);
-	KV_TRY(config_load(".", true, NULL));
 	KV_TRY(config_cluster_change(slice_str(""), name, value, changed));
 	KV_TRY(config_text_find(slice_buf(changed), name, wanted, &is_wanted));
 	KV_TRY(config_text_find(config_cluster_values(), name, present, &is_present));
@@ -106,14 +119,16 @@ op_await_cluster_setting(const char *name, const char *value)
 {
 	uint64_t until_ns = clock_mono_ns() + FOLLOW_MS * MS_NS;
 	Buf changed = { 0 };
-	bool follows;
-	Status st;
+	bool was_in_force = false, follows = false;
+	Status st = look_for_change(name, value, &changed, &was_in_force);
 
-	while ((st = look_for_change(name, value, &changed, &follows)) == ST_OK && !follows &&
+	while (st == ST_OK && !was_in_force && (st = config_load(".", true, NULL)) == ST_OK &&
+		   (st = look_for_change(name, value, &changed, &follows)) == ST_OK && !follows &&
 		   clock_mono_ns() < until_ns)
 		procslot_sleep(procslot_prepare_sleep(), FOLLOW_NAP_US);
 	buf_free(&changed);
 	if (st != ST_OK)
 		return status_prefix(st, "the cluster has stored %s, but this node cannot load its files", name);
-	return op_config_reload();
+	/* A reload renews the links between nodes, and takes any edit of kvd.conf, so it needs a reason. */
+	return was_in_force ? ST_OK : op_config_reload();
 }

@@ -49,6 +49,24 @@ pass_on(RespClient *k, RouteDestination to, const char *name, const char *value,
 					   (int) error.len, (const char *) error.data);
 }
 
+/*
+ * Waits while this node knows no leader. That time counts from the loss of the last one, because a borrowed backend does
+ * not know how long the earlier requests of its pipeline have waited.
+ */
+static Status
+await_leader(const RespClient *k)
+{
+	ReplView v;
+
+	for (replstate_view(&v); v.leader == 0 && !replstate_may_lead(); replstate_view(&v)) {
+		if (k->router.from_node || clock_mono_ms() >= v.leader_heard_ms + RESP_PATIENCE_MS ||
+			client_check_wait(false) != ST_OK)
+			return replstate_not_leader();
+		clock_nap_us(RETRY_PAUSE_US);
+	}
+	return ST_OK;
+}
+
 static Status
 try_to_store(RespClient *k, const char *name, const char *value)
 {
@@ -72,8 +90,8 @@ store(RespClient *k, const char *name, const char *value)
 	Status st;
 
 	op_end_read(&k->client);
-	while ((st = try_to_store(k, name, value)) == ST_NOT_LEADER || st == ST_OUTCOME_UNKNOWN ||
-		   st == ST_BUSY) {
+	while ((st = await_leader(k)) == ST_OK && ((st = try_to_store(k, name, value)) == ST_NOT_LEADER ||
+											   st == ST_OUTCOME_UNKNOWN || st == ST_BUSY)) {
 		is_in_doubt |= st == ST_OUTCOME_UNKNOWN;
 		if ((k->router.from_node && st != ST_BUSY) || clock_mono_ns() >= until_ns ||
 			client_check_wait(false) != ST_OK)
