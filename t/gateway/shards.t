@@ -154,10 +154,13 @@ subtest 'all nodes of the coordinator shard freeze' => sub {
 	my $direct = Kvd::Redis->new($second->wait_leader->port);
 	poll_until(sub { ($direct->ask([ AUTH => late => $first->password('late') ]))[0] eq "+OK\r\n" }, 30, 'the new user');
 	my $reader = $gateway->redis;
+	is(said($gateway->redis('narrow'), 'GET x:1'), $done, 'a user works after the last change of users');
 	$first->stop($_) for $first->nodes;
 	like(eval { said($reader, 'GET a:1') } // 'closed', qr/\AMASTERDOWN/, 'a key of that shard gets an error');
 	is(eval { said($reader, 'GET x:1') }, $done, '... and the connection still serves the other shard');
-	is(eval { said($gateway->redis($_), 'GET x:1') }, $done, "so does a new login of $_") for qw(narrow late);
+	is(eval { said($gateway->redis('narrow'), 'GET x:1') }, $done, 'so does a new login');
+	like(eval { said($reader, 'AUTH late ' . $first->password('late')) }, qr/\AMASTERDOWN/,
+		'... but none that the leader has not seen');
 	like(eval { said($reader, 'AUTH narrow wrong') }, qr/\AWRONGPASS/, 'a wrong password is refused');
 	$first->cont($_) for $first->nodes;
 	$first->wait_settled;

@@ -78,7 +78,7 @@ static bool
 is_outage(const RespClient *k, Status st)
 {
 	/* The connection is still good for the keys of that shard, like one to a node there. */
-	if (node_is_gateway() && gateway_surviving_shard() != 0)
+	if (node_is_gateway() && !k->client.door.needs_login && gateway_surviving_shard() != 0)
 		return false;
 	if (st == ST_NOT_LEADER)
 		return route_forwards(&k->router, false);

@@ -102,14 +102,8 @@ resp_gateway_refuse(RespClient *k, const RespRequest *r)
 					  r->command->name, leader[0] != '\0' ? ", such as " : "", leader);
 }
 
-RouteDestination
-resp_gateway_any_shard(const Router *r)
-{
-	return route_is_asking(r) ? route_asked_destination(r) : gateway_surviving_shard();
-}
-
 static Status
-ask_for_login(RespClient *k, Slice user, Slice password, Slice *answer)
+ask_for_login(RespClient *k, RouteDestination at, Slice user, Slice password, Slice *answer)
 {
 	const Slice word[] = { slice_str("KVD"), slice_str("LOGIN"), user, password };
 	Buf request = { 0 };
@@ -117,17 +111,37 @@ ask_for_login(RespClient *k, Slice user, Slice password, Slice *answer)
 	Status st = redis_put_command(&request, word, sizeof word / sizeof *word);
 
 	if (st == ST_OK)
-		st = resp_ask_at(k, resp_gateway_any_shard(&k->router), slice_buf(&request), 1, answer, &elected);
+		st = resp_ask_at(k, at, slice_buf(&request), 1, answer, &elected);
 	secret_wipe(request.data, request.cap);
 	buf_free(&request);
 	return st;
 }
 
-/* The question goes without the present login, which may have ended, and would then close the connection. */
+/* A shard's copy of the users may be old, so it can only let in a login that the leader has lately taken for valid. */
+static bool
+may_trust(RouteDestination at, const char *name, Credential credential)
+{
+	const Identity before = *identity();
+	bool is_known;
+
+	if (at == ROUTE_LEADER)
+		return true;
+	identity_set(name, credential);
+	is_known = resp_gateway_knows_login();
+	identity_set(before.user, before.credential);
+	return is_known;
+}
+
+/*
+ * The question goes without the present login, which may have ended, and would then close the connection. While the
+ * coordinator shard has no leader, another shard gets it.
+ */
 Status
 resp_gateway_log_in(RespClient *k, Slice user, Slice password, bool *good)
 {
 	const Identity before = *identity();
+	RouteDestination at =
+		route_is_asking(&k->router) ? route_asked_destination(&k->router) : gateway_surviving_shard();
 	Credential credential = { .kind = LOGIN_PASSWORD };
 	char name[USER_NAME_MAX + 1];
 	RedisValue signature;
@@ -136,7 +150,7 @@ resp_gateway_log_in(RespClient *k, Slice user, Slice password, bool *good)
 
 	*good = false;
 	identity_reset();
-	st = ask_for_login(k, user, password, &answer);
+	st = ask_for_login(k, at, user, password, &answer);
 	identity_set(before.user, before.credential);
 	if (st != ST_OK)
 		return resp_refuse_at(k, ROUTE_LEADER, st);
@@ -153,6 +167,8 @@ resp_gateway_log_in(RespClient *k, Slice user, Slice password, bool *good)
 	}
 	memcpy(credential.id, signature.text.data, sizeof credential.id);
 	(void) snprintf(name, sizeof name, "%.*s", (int) user.len, (const char *) user.data);
+	if (!may_trust(at, name, credential))
+		return resp_refuse_at(k, ROUTE_LEADER, ST_TIMEOUT);
 	limit = slice_after(signature.text, sizeof credential.id);
 	st = login_take_slot(name, limit.len >= 4 ? (int) (get_u32(limit.data) & INT32_MAX) : 0);
 	if (st != ST_OK)

@@ -27,11 +27,6 @@ bool resp_gateway_refuses(const RespCommand *c);
 /* The RespHandler that refuses such a command. */
 KV_CHECK Status resp_gateway_refuse(RespClient *k, const RespRequest *r);
 /*
- * Returns whom to ask a question that each shard can answer: the leader, or another shard while there is none. A
- * question that is under way keeps its destination.
- */
-RouteDestination resp_gateway_any_shard(const Router *r);
-/*
  * Has the leader check a login, and parks meanwhile. After a refusal, the client's error is in the output, and *good is
  * false. A client of the user "default" that needs no password stays without a login.
  */
@@ -59,6 +54,8 @@ KV_CHECK Status resp_gateway_await_map(RespClient *k, const RespRequest *r, bool
  * client's map forbid a key. Elsewhere it returns OK.
  */
 KV_CHECK Status resp_gateway_check_keys(const RespRequest *r);
+/* Returns true if the leader has given my_client's login a map since the last change of users that is known here. */
+bool resp_gateway_knows_login(void);
 /* The RespHandler of KVD MAP, which runs at a node. */
 KV_CHECK Status resp_gateway_tell_map(RespClient *k, const RespRequest *r);
 

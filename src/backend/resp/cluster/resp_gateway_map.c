@@ -53,6 +53,8 @@ typedef struct LoginMap {
 	Buf grants;
 	/* The gateway_users_version() when the present request began, and when the last completed one began. */
 	uint64_t asked_users_version, users_version;
+	/* The same for the last request that has brought a map. The leader has taken the login for valid then. */
+	uint64_t valid_users_version;
 	bool is_wanted;
 	uint64_t used_ns, pause_ends_ns;
 	/* The outcome of the last request. `why` has the text of a failure, or the leader's error if the outcome is OK. */
@@ -97,6 +99,7 @@ take_answer(LoginMap *m, Slice answer)
 						   "the gateway cannot read the grants that come with the map of shards");
 	KV_TRY(buf_set(&m->grants, grants));
 	KV_TRY(buf_set(&m->map, read_bytes(&fields, reader_left(&fields))));
+	m->valid_users_version = m->asked_users_version;
 	selected = NULL;
 	select_map(m);
 	return m->map.len > 0 ? ST_OK : status_fail(ST_PROTOCOL, "the gateway cannot read the map of shards");
@@ -112,7 +115,7 @@ ask_for_map(LoginMap *m, Router *router)
 
 	if (!route_is_asking(router))
 		m->asked_users_version = gateway_users_version();
-	st = route_ask(router, resp_gateway_any_shard(router), &q, &answer);
+	st = route_ask(router, ROUTE_LEADER, &q, &answer);
 	if (st == ST_PARKED)
 		return true;
 	buf_clear(&m->why);
@@ -157,15 +160,31 @@ run_agent(Client *agent, void *map)
 
 /* ---- the clients */
 
+static LoginMap *
+find_map(const Identity *login)
+{
+	for (ListNode *at = maps.next; at != &maps; at = at->next)
+		if (identity_same(&OWNER_OF(at, LoginMap, all)->login, login, false))
+			return OWNER_OF(at, LoginMap, all);
+	return NULL;
+}
+
+bool
+resp_gateway_knows_login(void)
+{
+	const LoginMap *m = find_map(identity());
+
+	return m != NULL && m->map.len > 0 && m->valid_users_version == gateway_users_version();
+}
+
 /* Finds or creates the entry of my_client's login. Returns NULL if memory is short. */
 static LoginMap *
 map_of_login(void)
 {
-	LoginMap *m;
+	LoginMap *m = find_map(identity());
 
-	for (ListNode *at = maps.next; at != &maps; at = at->next)
-		if (identity_same(&OWNER_OF(at, LoginMap, all)->login, identity(), false))
-			return OWNER_OF(at, LoginMap, all);
+	if (m != NULL)
+		return m;
 	m = calloc(1, sizeof *m);
 	if (m == NULL || (m->agent = agent_new(run_agent, m)) == NULL) {
 		free(m);
