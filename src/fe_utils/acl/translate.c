@@ -237,8 +237,18 @@ static bool
 names_notifications(const Translation *t)
 {
 	for (size_t i = 0; i < ARRAY_COUNT(t->rules->channels); i++)
-		if (slice_has_prefix(t->rules->channels.items[i].prefix, slice_str("__key")))
+		if (slice_has_prefix(t->rules->channels.items[i].prefix, slice_str("__key")) ||
+			slice_has_prefix(slice_str("__key"), t->rules->channels.items[i].prefix))
 			return t->wants[NEED_SUBSCRIBE];
+	return false;
+}
+
+static bool
+loses_statistics(const Translation *t)
+{
+	for (size_t i = 0; i < t->commands; i++)
+		if (slice_eq(t->command[i].name, slice_str("info")))
+			return t->rules->allows[i] && !t->gets[NEED_MONITOR];
 	return false;
 }
 
@@ -253,6 +263,8 @@ tell_differences(const Translation *t)
 	if (t->gets[NEED_READ] && granted_at(&u->rights, GRANT_PREFIX, slice_str("")) == 0)
 		KV_TRY(
 			buf_printf(&u->remarks, "it can list and count only its own keys, as in SCAN 0 MATCH PREFIX*\n"));
+	if (loses_statistics(t))
+		KV_TRY(buf_printf(&u->remarks, "most sections of INFO need kvctl user grant NAME --monitor\n"));
 	if (loses_groups(t))
 		KV_TRY(
 			buf_printf(&u->remarks, "it cannot use xreadgroup and bitfield on keys that it may only read\n"));

@@ -137,7 +137,7 @@ static const Parameter parameters[] = {
 	{ .name = "logfile", .text = config.log_file },
 	{ .name = "maxclients", .number = &config.max_connections, .unit = 1 },
 	{ .name = "maxmemory", .tell = tell_maxmemory, .instead = MAKE_A_CACHE, .is_public = true },
-	{ .name = "maxmemory-clients", .text = "0" },
+	{ .name = "maxmemory-clients", .text = "0", .is_public = true },
 	{ .name = "maxmemory-policy",
 	  .tell_client = resp_eviction_policy,
 	  .instead = MAKE_A_CACHE,
