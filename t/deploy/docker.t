@@ -40,7 +40,9 @@ unlike($guest->must('docker ps -a'), qr/gateway|:7410/, 'without its profile, th
 $guest->ok('the gateway starts', $gateway_up);
 is($guest->until("REDISCLI_AUTH='$password' redis-cli -e -p 7410 --user app get n"), "3\n", 'the gateway reads');
 like($guest->ok('a setting for all nodes', recipe('contrib/container/README.md', 'set --all')),
-	qr/\A(?:n\d\t1h\t.*\n){3}\z/, '... reaches each');
+	qr/\An1\t1h\tcluster/, '... is stored for the cluster');
+like($guest->until("docker exec kvd-$_-1 kvctl config get history_retention | grep cluster"), qr/\b1h\b/,
+	"... and reaches $_") for qw(n2 n3);
 $guest->ok("a node's backup is on a volume", recipe('contrib/container/README.md', 'user add backup'),
 	'docker exec kvd-n2-1 kvctl backup /backups/1 --verify');
 $guest->ok('... and is restored', 'export COMPOSE_FILE=contrib/container/compose.yaml COMPOSE_PROFILES=gateway',

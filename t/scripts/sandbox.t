@@ -160,7 +160,8 @@ my $sparse = '{' . join(',', map { '[' . 2**$_ . ']=1' } 0 .. 29) . '}';
 is_stopped(qr/\AERR the script takes more than 200 ms/, $_)
 	for "table.foreachi($sparse, redis.debug)",
 	'local t, z = {}, ("\0"):rep(250) for i = 1, 4e5 do t[i] = z end table.sort(t)';
-like(run('local a if a' . ' or a' x 32_000 . ' then ?'), qr/more than 200 ms/, 'the compiler does not reach the end');
+like(eval { run('local a if a' . ' or a' x 32_000 . ' then ?') } // $@, qr/more than 200 ms/,
+	'the compiler does not reach the end');
 set(script_timeout => '1min');
 is(run('local t = {} for i = 1, 5e4 do t[i] = tostring(i * 7919 % 50021) end table.sort(t) '
 		. 'for i = 2, #t do assert(t[i - 1] < t[i]) end return table.foreachi({ "a", "b" }, tostring)'), 1,
