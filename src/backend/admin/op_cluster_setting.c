@@ -78,9 +78,7 @@ cluster_setting_change(const char *name, const char *value)
 		return status_fail(ST_BUSY,
 						   "this shard does not know yet that all are at feature level %d: try again",
 						   LEVEL_CLUSTER_SETTINGS);
-	KV_TRY(
-		op_begin_read(my_client, &(ReadOptions){ .freshness = READ_LINEARIZABLE, .timeout_ms = WRITE_MS }));
-	op_end_read(my_client);
+	KV_TRY(confirm_lead());
 	KV_TRY(shards_take_shared_change(WRITE_MS));
 	for (int i = 0; i < CHANGE_TRIES && st == ST_CONDITION_FAILED; i++)
 		st = try_change(name, value, &stored, &next);
