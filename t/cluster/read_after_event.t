@@ -53,7 +53,7 @@ sub after_event
 after_event('get', sub { is($binary->get('get')->{value}, 'new', 'GET after an event') });
 my $http = Kvd::Http->new($leader->port);
 for my $key (qw(first second)) {
-	after_event($key, sub { is($http->ask(GET => "/v1/kv/$key")->{body}, 'new', "HTTP: a connection's $key request after an event") });
+	after_event($key, sub { is($http->ask(GET => "/v1/kv/$key")->{body}, 'new', "HTTP after an event: $key request") });
 }
 after_event('multi', sub {
 	is_deeply(value_of(($there->ask(['MULTI'], [qw(GET multi)], ['EXEC']))[2]), ['new'],

@@ -110,7 +110,7 @@ subtest 'CONFIG SET meets others, a failover, and a broken file' => sub {
 	my $path = $follower->dir . '/kvd.conf';
 	my ($file, $logged) = (slurp($path), $leader->client->stats->{'log.bytes'});
 	spew($path, "${file}tcp_keepalive = 77s\n");
-	is(join('', map { $c->call(qw(CONFIG SET slowlog-max-len 79)) } 1 .. 20), 'OK' x 20, 'the present value is set again');
+	is(join('', map { $c->call(qw(CONFIG SET slowlog-max-len 79)) } 1 .. 20), 'OK' x 20, 'it is set again');
 	cmp_ok($leader->client->stats->{'log.bytes'} - $logged, '<', 20 * 30, '... which writes nothing');
 	unlike(setting($follower, 'tcp_keepalive'), qr/77/, '... and reloads no file');
 	spew($path, $file);

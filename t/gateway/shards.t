@@ -152,7 +152,7 @@ for my $shard ([ 'the other shard' => $second ], [ 'the coordinator shard' => $f
 subtest 'all nodes of the coordinator shard freeze' => sub {
 	$first->add_user(qw(late x:=rw));
 	my $direct = Kvd::Redis->new($second->wait_leader->port);
-	poll_until(sub { ($direct->ask([ AUTH => late => $first->password('late') ]))[0] eq "+OK\r\n" }, 30, 'the new user');
+	poll_until(sub { ($direct->ask([ AUTH => late => $first->password('late') ]))[0] eq "+OK\r\n" }, 30, 'the user');
 	my $reader = $gateway->redis;
 	is(said($gateway->redis('narrow'), 'GET x:1'), $done, 'a user works after the last change of users');
 	$first->stop($_) for $first->nodes;

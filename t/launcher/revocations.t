@@ -121,7 +121,8 @@ subtest 'a revoked password stays invalid, however the line has it' => sub {
 	start_with((map { ($_ => "~a:* $USUAL") } qw(hashed deleted joined)),
 		map { ($_ => ">second-password ~a:* $USUAL") } qw(rotated undone));
 	my $own = kvctl(qw(user passwd hashed));
-	kvctl(qw(user), @$_) for [qw(del deleted)], [qw(passwd joined)], map { [ 'passwd', $_, '--drop-old' ] } qw(rotated undone);
+	kvctl(qw(user), @$_) for [qw(del deleted)], [qw(passwd joined)],
+		map { [ 'passwd', $_, '--drop-old' ] } qw(rotated undone);
 	$line{$_} =~ s/>(\S+)/'#' . sha256_hex($1)/e for qw(hashed deleted);
 	$line{joined} .= ' >second-password';
 	$line{rotated} =~ s/>rotated-password //;
@@ -140,7 +141,8 @@ subtest 'a revoked password stays invalid, however the line has it' => sub {
 
 subtest 'off only disables a user' => sub {
 	start_with(map { ($_ => "~a:* $USUAL") } qw(plain dropped changed limited suspended));
-	kvctl('user', @$_) for [qw(del dropped)], [qw(passwd changed)], [qw(grant limited a:=r)], [qw(set suspended --disable)];
+	kvctl('user', @$_) for [qw(del dropped)], [qw(passwd changed)], [qw(grant limited a:=r)],
+		[qw(set suspended --disable)];
 	%is_off = map { ($_ => 1) } keys %line;
 	restart('admin-password');
 	is(access('plain'), 'WRONGPASS NOAUTH', 'it cannot log in');

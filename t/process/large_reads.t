@@ -32,10 +32,12 @@ $node->client->checkpoint;
 sub read_at_once
 {
 	my ($begun, $request) = @_;
-	my %client = map { ($_->socket => $_) } map { (ref $request ? 'Kvd::Redis' : 'Kvd::Http')->new($node->port) } 1 .. CLIENTS;
+	my $kind = ref $request ? 'Kvd::Redis' : 'Kvd::Http';
+	my %client = map { ($_->socket => $_) } map { $kind->new($node->port) } 1 .. CLIENTS;
 	my $select = IO::Select->new(map { $_->socket } values %client);
 	my @answers;
-	ref $request ? $_->send_bytes(Kvd::Redis::encoded(@$request)) : $_->send_request(GET => $request) for values %client;
+	ref $request ? $_->send_bytes(Kvd::Redis::encoded(@$request)) : $_->send_request(GET => $request)
+		for values %client;
 	poll_until(sub { $container->sample($node); $begun <= (() = $select->can_read(0)) }, 120, 'answers to begin');
 	while (my ($socket) = $select->count ? $select->can_read(120) : ()) {
 		$container->sample($node);

@@ -7,8 +7,8 @@
  * starts on a full disk.
  *
  * Users that an operator has added with kvctl must stay. So the launcher keeps a small file, a *marker*, for each user
- * of redis.conf, and removes only marked users. A second marker, the *record*, has the permissions and the passwords that
- * the line had when it was last applied.
+ * of redis.conf, and removes only marked users. A second marker, the *record*, has the permissions and the passwords
+ * that the line had when it was last applied.
  */
 #include "accounts.h"
 

@@ -89,8 +89,8 @@ KV_CHECK Status op_get_checked(Client *c, Slice key, Entry *e);
 int op_get_many_checked(Client *c, const Slice *keys, int n, Entry *e, Status *found);
 
 /*
- * Makes the snapshot that has just been taken the client's open read. Hundreds of backends that read a large value could
- * exceed a small node's limit, so there such reads wait for memory.
+ * Makes the snapshot that has just been taken the client's open read. Hundreds of backends that read a large value
+ * could exceed a small node's limit, so there such reads wait for memory.
  */
 static inline void
 op_open_read(Client *c)

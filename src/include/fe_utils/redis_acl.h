@@ -119,7 +119,7 @@ KV_CHECK Status acl_change_rights(const AclUser *u, Slice shown, AclChanges *c);
 KV_CHECK Status acl_describe_rights(const AclUser *u, Buf *out);
 
 /* ---- merge.c */
-/* Like acl_change_rights(), but it leaves the stored permissions wherever `u` allows the same as the description `before`. */
+/* Like acl_change_rights(), but changes nothing where `u` allows the same as the description `before`. */
 KV_CHECK Status acl_change_edited_rights(const AclUser *u, Slice before, Slice shown, AclChanges *c);
 
 #endif

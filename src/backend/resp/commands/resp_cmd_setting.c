@@ -50,8 +50,8 @@ pass_on(RespClient *k, RouteDestination to, const char *name, const char *value,
 }
 
 /*
- * Waits while this node knows no leader. That time counts from the loss of the last one, because a borrowed backend does
- * not know how long the earlier requests of its pipeline have waited.
+ * Waits while this node knows no leader. That time counts from the loss of the last one, because a borrowed backend
+ * does not know how long the earlier requests of its pipeline have waited.
  */
 static Status
 await_leader(const RespClient *k)
@@ -98,7 +98,7 @@ store(RespClient *k, const char *name, const char *value)
 			break;
 		clock_nap_us(RETRY_PAUSE_US);
 	}
-	/* The wait for a leader is over. If the command were routed again, a library would time out and repeat its pipeline. */
+	/* The wait for a leader is over. A second one would make a library time out, and repeat its pipeline. */
 	k->router.final |= st != ST_OK && !k->router.from_node;
 	return is_in_doubt && st != ST_OK
 			   ? status_fail(ST_OUTCOME_UNKNOWN,
