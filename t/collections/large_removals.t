@@ -70,6 +70,10 @@ my @answers = $c->ask(['MULTI'], [ qw(ZREMRANGEBYRANK c 0), GONE - 1 ], [ ZSCORE
 	[qw(COPY c d)], ['EXEC']);
 is_deeply(value_of($answers[-1]), [ GONE, undef, 1, 10_000, N - 1, 1 ], 'a MULTI removes, reads, adds and copies');
 has_members($_ => "... and $_ has what is left", 5, GONE + 10_000 .. N - 1) for qw(c d);
+copy_of('zadd');
+@answers = $c->ask(['MULTI'], [ ZADD => c => N, 'late' ], [ qw(ZREMRANGEBYRANK c 0), GONE - 1 ], [qw(ZREM c late)],
+	[qw(ZSCAN c 0 MATCH late COUNT 10)], ['EXEC']);
+is_deeply(value_of($answers[-1])->[3][1], [], 'a member that was added before such a removal can be removed after it');
 
 say_why('the other types');
 restart_with('command_memory=4MB');

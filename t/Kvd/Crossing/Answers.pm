@@ -32,7 +32,7 @@ sub turned_away
 			|| ($way->{gateway} && $request->{name} eq 'hello' && $kind eq 'ok' && !$step->{identity}{user}
 				&& !$request->{logs_in}) # a gateway takes the place of sentinels, which have no password
 			|| ($way->{gateway} && $step->{identity}{password_ends}
-				&& $visit->{outcomes}[$i]{raw} =~ /\A-.*(?:was not done|nothing was done)/)
+				&& $visit->{outcomes}[$i]{raw} =~ /\A-.*(?:not done|nothing was done)/)
 			|| ($kind eq 'elsewhere' && $request->{any_node})
 			|| ($kind =~ /elsewhere|later/ && $way->{away} && $request->{range})
 			|| ($kind eq 'error' && $site->{is_ordered} && $request->{whole_shard})
