@@ -28,20 +28,37 @@ op_cluster_has_settings(void)
 	return !config.redis_only && kvstore_level_of_all_shards() >= LEVEL_CLUSTER_SETTINGS;
 }
 
+/* Sets *has if these values of the cluster have the change already. `scratch` is overwritten. */
+static Status
+look_for_change(Slice values, const char *name, const char *value, Buf *scratch, bool *has)
+{
+	char wanted[CONFIG_TEXT_MAX] = "", present[CONFIG_TEXT_MAX] = "";
+	bool is_wanted, is_present;
+
+	buf_clear(scratch);
+	KV_TRY(config_cluster_change(slice_str(""), name, value, scratch));
+	KV_TRY(config_text_find(slice_buf(scratch), name, wanted, &is_wanted));
+	KV_TRY(config_text_find(values, name, present, &is_present));
+	*has = is_wanted == is_present && strcmp(wanted, present) == 0;
+	return ST_OK;
+}
+
 /* REQUIRES confirm_lead(), because a deposed leader's stored value must not make it skip the write. */
 static Status
 try_change(const char *name, const char *value, Stored *stored, Buf *next)
 {
+	bool is_unchanged;
 	Slice text;
 	Change ch;
 
 	KV_TRY(stored_read(cluster_settings_key(), stored));
 	KV_TRY(cluster_settings_text(slice_buf(&stored->value), &text));
+	/* Many copies of a program set the same value when they start. */
+	KV_TRY(look_for_change(text, name, value, next, &is_unchanged));
+	if (is_unchanged)
+		return ST_OK;
 	KV_TRY(buf_set(next, slice_str(CLUSTER_SETTINGS_NONE)));
 	KV_TRY(config_cluster_change(text, name, value, next));
-	/* Many copies of a program set the same value when they start. */
-	if (slice_eq(slice_buf(next), slice_buf(&stored->value)))
-		return ST_OK;
 	KV_TRY(change_begin(&ch, my_client, WRITE_MS));
 	KV_TRY(change_add(&ch, OP_PUT, cluster_settings_key(), slice_buf(next), stored->version));
 	/* This write is allowed on a full disk, because a setting may be the way out. */
@@ -97,32 +114,17 @@ op_cluster_setting(const char *name, const char *value)
 	return config_audit_change(name, value, cluster_setting_change(name, value));
 }
 
-/* Sets *follows if the cluster's values that this process has loaded have the change. */
-static Status
-look_for_change(const char *name, const char *value, Buf *changed, bool *follows)
-{
-	char wanted[CONFIG_TEXT_MAX] = "", present[CONFIG_TEXT_MAX] = "";
-	bool is_wanted, is_present;
-
-	buf_clear(changed);
-	KV_TRY(config_cluster_change(slice_str(""), name, value, changed));
-	KV_TRY(config_text_find(slice_buf(changed), name, wanted, &is_wanted));
-	KV_TRY(config_text_find(config_cluster_values(), name, present, &is_present));
-	*follows = is_wanted == is_present && strcmp(wanted, present) == 0;
-	return ST_OK;
-}
-
 Status
 op_await_cluster_setting(const char *name, const char *value)
 {
 	uint64_t until_ns = clock_mono_ns() + FOLLOW_MS * MS_NS;
 	Buf changed = { 0 };
 	bool was_in_force = false, follows = false;
-	Status st = look_for_change(name, value, &changed, &was_in_force);
+	Status st = look_for_change(config_cluster_values(), name, value, &changed, &was_in_force);
 
 	while (st == ST_OK && !was_in_force && (st = config_load(".", true, NULL)) == ST_OK &&
-		   (st = look_for_change(name, value, &changed, &follows)) == ST_OK && !follows &&
-		   clock_mono_ns() < until_ns)
+		   (st = look_for_change(config_cluster_values(), name, value, &changed, &follows)) == ST_OK &&
+		   !follows && clock_mono_ns() < until_ns)
 		procslot_sleep(procslot_prepare_sleep(), FOLLOW_NAP_US);
 	buf_free(&changed);
 	if (st != ST_OK)
