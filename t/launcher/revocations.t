@@ -139,12 +139,40 @@ subtest 'a revoked password stays invalid, however the line has it' => sub {
 	is(access(default => 'third-password'), 'OK OK', '... and its password stays instead');
 };
 
+subtest 'CONFIG SET requirepass forgets no revocation' => sub {
+	%line = ();
+	for my $case ([ 'nothing else', 'OK OK' ], [ 'kvctl user del', 'WRONGPASS NOAUTH', qw(del default) ],
+		[ 'kvctl user passwd', 'WRONGPASS NOAUTH', qw(passwd default) ]) {
+		my ($what, $wanted, @words) = @$case;
+		restart();
+		restart('admin-password');
+		kvctl(qw(user add other --admin));
+		$s->client->ask([qw(AUTH admin-password)], map { [ qw(CONFIG SET requirepass), "$_-password" ] } qw(second third));
+		kvctl(user => @words) if @words;
+		restart('admin-password');
+		is(access(default => 'admin-password'), $wanted, "the line's password after $what");
+		restart();
+		kvctl(qw(user del other));
+	}
+	restart('admin-password');
+	$s->client->ask([ AUTH => kvctl(qw(user passwd default)) ], [ qw(CONFIG SET requirepass), '' ]);
+	restart('admin-password');
+	is(access(default => 'admin-password'), 'WRONGPASS NOAUTH', '... and after its removal');
+	restart();
+};
+
 subtest 'off only disables a user' => sub {
 	start_with(map { ($_ => "~a:* $USUAL") } qw(plain dropped changed limited suspended));
 	kvctl('user', @$_) for [qw(del dropped)], [qw(passwd changed)], [qw(grant limited a:=r)],
 		[qw(set suspended --disable)];
-	%is_off = map { ($_ => 1) } keys %line;
+	my $own = kvctl(qw(user add own a:=rw));
+	$line{own} = ">own-password ~a:* $USUAL";
+	%is_off = map { ($_ => 1) } grep { $_ ne 'limited' } keys %line;
+	$line{limited} .= ' resetpass';
 	restart('admin-password');
+	is(access(own => $own), 'WRONGPASS NOAUTH', 'also one that kvctl has made');
+	is(access('limited'), 'WRONGPASS NOAUTH', 'so does a line without a password');
+	$line{limited} =~ s/ resetpass//;
 	is(access('plain'), 'WRONGPASS NOAUTH', 'it cannot log in');
 	%is_off = ();
 	restart('admin-password');

@@ -182,7 +182,7 @@ disable_user(const char *store, kv_client *c, const char *name)
 	Status st;
 
 	KV_TRY(look_up(store, c, name, &s));
-	if (!marker_exists(store, marker_of(name)) || s.shown[0] == '\0' || strstr(s.shown, DISABLED) != NULL)
+	if (s.shown[0] == '\0' || strstr(s.shown, DISABLED) != NULL)
 		return ST_OK;
 	if (s.recorded[0] != '\0' && strstr(s.recorded, DISABLED) == NULL)
 		KV_TRY(write_record(store, name, text_of("%s" DISABLED "yes\n", s.recorded)));
@@ -231,6 +231,21 @@ delete_user(const char *store, kv_client *c, const char *name)
 	return st == ST_NOT_FOUND ? ST_OK : st;
 }
 
+/* CONFIG SET has removed the password. The next start brings back that of the line, unless it was revoked. */
+static Status
+delete_default_until_restart(const char *store, kv_client *c)
+{
+	const AclUser nobody = { .is_on = true };
+	Passwords p;
+	Stored s;
+
+	KV_TRY(look_up(store, c, "default", &s));
+	KV_TRY(passwords_review(c, &s, &nobody, PASSWORD_SET, &p));
+	passwords_keep_revoked(&p);
+	KV_TRY(delete_user(store, c, s.name));
+	return p.n > 0 ? record_line(store, s.name, &nobody, &p) : ST_OK;
+}
+
 static Status
 set_mode(kv_client *c, const char *mode)
 {
@@ -276,7 +291,7 @@ needs_keeper(kv_client *c, const Accounts *all, bool *out)
 }
 
 static Status
-update_mode(const char *store, kv_client *c, const Accounts *all)
+update_mode(const char *store, kv_client *c, const Accounts *all, AccountsScope scope)
 {
 	bool stays_protected = admits_only_locals(all);
 
@@ -293,7 +308,7 @@ update_mode(const char *store, kv_client *c, const Accounts *all)
 	KV_TRY(set_mode(c, !all->is_open ? "required" : stays_protected ? "local" : "open"));
 	if (is_wanted(all, "default"))
 		return ST_OK;
-	KV_TRY(delete_user(store, c, "default"));
+	KV_TRY(scope == ACCOUNTS_ALL ? delete_user(store, c, "default") : delete_default_until_restart(store, c));
 	return all->is_open && !stays_protected ? marker_remove(store, MARKER_DEFAULT) : ST_OK;
 }
 
@@ -379,7 +394,7 @@ accounts_apply(const char *store, kv_client *c, AccountsScope scope)
 	KV_TRY(needs_keeper(c, &all, &has_keeper));
 	if (has_keeper)
 		KV_TRY(store_keeper(store, c));
-	KV_TRY(update_mode(store, c, &all));
+	KV_TRY(update_mode(store, c, &all, scope));
 	KV_TRY(store_users(store, c, &all, scope, false));
 	KV_TRY(fs_list(store, collect_marked, (void *) &marked));
 	for (; marked != NULL; marked = marked->next) {

@@ -19,11 +19,17 @@ typedef struct Stored {
 	const char *recorded;
 } Stored;
 
-typedef enum PasswordOrigin { PASSWORD_OF_LINE, PASSWORD_SET, PASSWORD_REVOKED } PasswordOrigin;
+typedef enum PasswordOrigin {
+	PASSWORD_OF_LINE,
+	PASSWORD_SET,
+	/* A password of the line that CONFIG SET has replaced until the next start. */
+	PASSWORD_PAUSED,
+	PASSWORD_REVOKED
+} PasswordOrigin;
 
 typedef struct KnownPassword {
 	PasswordOrigin origin;
-	/* The verifier is "" for a revoked password. */
+	/* The verifier is "" for a paused or revoked password. */
 	const char *digest, *verifier;
 } KnownPassword;
 
@@ -52,6 +58,8 @@ KV_CHECK Status passwords_review(kv_client *c, const Stored *s, const AclUser *u
 								 Passwords *p);
 /* Adds the changes that the review has found necessary, and notes the new verifiers in *p. */
 KV_CHECK Status passwords_change(Passwords *p, AclChanges *c);
+/* Drops all passwords but the revoked ones from the next record. */
+void passwords_keep_revoked(Passwords *p);
 /* Appends the lines about passwords for the next record. */
 KV_CHECK Status passwords_describe(const Passwords *p, Buf *out);
 

@@ -220,6 +220,8 @@ add_account(Accounts *all, const UserLine *line)
 							   ? line->origin
 							   : text_of("%s:%d: user", options.acl_file.text, line->number),
 						   why);
+	/* Nobody can log in without a password, as if the line were off. */
+	a->user.is_on = a->user.passwords > 0 || a->user.needs_no_password;
 	all->is_open |= a->user.needs_no_password;
 	if (a->user.needs_no_password && acl_why_password_is_optional() != nullptr)
 		acl_add_password(&a->user, slice_str(options.password.text));

@@ -7,6 +7,7 @@
  *
  *   TAB password TAB DIGEST SPACE VERIFIER    the line had it, and it is stored with this verifier
  *   TAB set TAB DIGEST SPACE VERIFIER         the same for a password from CONFIG SET
+ *   TAB paused TAB DIGEST                     the line has it, and CONFIG SET has replaced it
  *   TAB revoked TAB DIGEST
  */
 #include <stdlib.h>
@@ -19,6 +20,7 @@
 
 static const char *const origin_words[] = { [PASSWORD_OF_LINE] = "password",
 											[PASSWORD_SET] = "set",
+											[PASSWORD_PAUSED] = "paused",
 											[PASSWORD_REVOKED] = "revoked" };
 
 static const char *
@@ -109,6 +111,21 @@ take_earlier(KnownPassword *earlier, int n, const char *digest)
 	return (KnownPassword){ .verifier = "" };
 }
 
+/* If kvctl has replaced the password from CONFIG SET, or deleted the user, the line's passwords do not return either. */
+static Status
+review_pause(kv_client *c, const Stored *s, KnownPassword *earlier, int n)
+{
+	bool is_intact = false;
+
+	for (const KnownPassword *k = earlier; k < earlier + n && !is_intact; k++)
+		if (k->origin == PASSWORD_SET)
+			KV_TRY(is_stored(c, s, k->verifier, &is_intact));
+	for (KnownPassword *k = earlier; k < earlier + n && !is_intact; k++)
+		if (k->origin == PASSWORD_PAUSED)
+			k->origin = PASSWORD_REVOKED;
+	return ST_OK;
+}
+
 static Status
 review_line(kv_client *c, const Stored *s, const AclUser *u, KnownPassword *earlier, int n, Passwords *p)
 {
@@ -119,7 +136,8 @@ review_line(kv_client *c, const Stored *s, const AclUser *u, KnownPassword *earl
 
 		KV_TRY(derive_verifier(password, s->shown, &k.verifier));
 		KV_TRY(is_stored(c, s, k.verifier, &is_there));
-		is_revoked = !is_there && k.digest != nullptr && p->origin == PASSWORD_OF_LINE;
+		is_revoked =
+			!is_there && k.digest != nullptr && k.origin != PASSWORD_PAUSED && p->origin == PASSWORD_OF_LINE;
 		remember(p, (KnownPassword){ is_revoked ? PASSWORD_REVOKED : p->origin, digest,
 									 is_revoked ? "" : k.verifier });
 		if (!is_revoked)
@@ -144,12 +162,14 @@ review_rest(kv_client *c, const Stored *s, const KnownPassword *earlier, int n, 
 		/* The password from CONFIG SET ends at a restart, unless the user would then have none. */
 		if (is_there && k->origin == PASSWORD_SET && p->wanted.passwords == 0) {
 			remember(p, *k);
-		} else if (is_there) {
-			p->writes = true;
-			p->foreign--;
-		} else {
-			remember(p, (KnownPassword){ PASSWORD_REVOKED, k->digest, "" });
+			continue;
 		}
+		p->writes |= is_there;
+		p->foreign -= is_there;
+		if (!is_there && k->origin != PASSWORD_PAUSED)
+			remember(p, (KnownPassword){ PASSWORD_REVOKED, k->digest, "" });
+		else if (p->origin == PASSWORD_SET && k->origin != PASSWORD_SET)
+			remember(p, (KnownPassword){ PASSWORD_PAUSED, k->digest, "" });
 	}
 	return ST_OK;
 }
@@ -167,6 +187,7 @@ passwords_review(kv_client *c, const Stored *s, const AclUser *u, PasswordOrigin
 					  .foreign =
 						  count != nullptr ? (int) strtol(count + strlen("\tpasswords\t"), nullptr, 10) : 0 };
 	KV_TRY(has_record ? acl_take_salt(s->recorded, &rounds, p->salt) : proc_random(p->salt, sizeof p->salt));
+	KV_TRY(review_pause(c, s, earlier, n));
 	KV_TRY(review_line(c, s, u, earlier, n, p));
 	KV_TRY(review_rest(c, s, earlier, n, p));
 	p->writes |= p->foreign > 0 && (!has_record || origin == PASSWORD_SET);
@@ -193,12 +214,23 @@ passwords_change(Passwords *p, AclChanges *c)
 	}
 	KV_TRY(acl_change_passwords(&p->wanted, &v, c));
 	for (KnownPassword *k = p->known; k < p->known + p->n; k++)
-		if (k->origin != PASSWORD_REVOKED) {
+		if (k->origin == p->origin) {
 			KV_ASSERT(i < p->wanted.passwords);
 			scram_verifier_text(SCRAM_ROUNDS_TYPED, v.salt, &v.keys[i++], verifier);
 			k->verifier = text_of("%s", verifier);
 		}
 	return ST_OK;
+}
+
+void
+passwords_keep_revoked(Passwords *p)
+{
+	int n = p->n;
+
+	p->n = 0;
+	for (int i = 0; i < n; i++)
+		if (p->known[i].origin == PASSWORD_REVOKED)
+			remember(p, p->known[i]);
 }
 
 Status
