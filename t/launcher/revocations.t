@@ -147,7 +147,8 @@ subtest 'CONFIG SET requirepass forgets no revocation' => sub {
 		restart();
 		restart('admin-password');
 		kvctl(qw(user add other --admin));
-		$s->client->ask([qw(AUTH admin-password)], map { [ qw(CONFIG SET requirepass), "$_-password" ] } qw(second third));
+		$s->client->ask([qw(AUTH admin-password)],
+			map { [ qw(CONFIG SET requirepass), "$_-password" ] } qw(second third));
 		kvctl(user => @words) if @words;
 		restart('admin-password');
 		is(access(default => 'admin-password'), $wanted, "the line's password after $what");

@@ -111,7 +111,7 @@ take_earlier(KnownPassword *earlier, int n, const char *digest)
 	return (KnownPassword){ .verifier = "" };
 }
 
-/* If kvctl has replaced the password from CONFIG SET, or deleted the user, the line's passwords do not return either. */
+/* If kvctl has replaced the password from CONFIG SET, or deleted the user, the paused ones are revoked. */
 static Status
 review_pause(kv_client *c, const Stored *s, KnownPassword *earlier, int n)
 {
