@@ -115,8 +115,8 @@ sub held_at_level_7
 
 subtest 'a new follower of a leader that is held below level 8' => sub {
 	my $follower = held_at_level_7();
-	like(call($follower, qw(INCR n)), qr/leader at \S+ is below feature level 8: .* kvctl cluster upgrade/,
-		'a write names the cause');
+	like(eval { call($follower, qw(INCR n)) } // $@,
+		qr/leader at \S+ is below feature level 8: .* kvctl cluster upgrade/, 'a write names the cause');
 	is(call($follower, qw(GET n)), undef, '... and has done nothing');
 	like($follower->log, qr/WARNING: +requests are refused: .*below feature level 8/, 'so does the log');
 	like($follower->kvctl(qw(--format table cluster))->{out}, qr/^feature level 7\nBelow level 8/m, '... cluster');
