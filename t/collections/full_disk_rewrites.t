@@ -15,7 +15,7 @@ use Kvd::Test;
 use Kvd::Volume;
 
 use constant { MB => 1 << 20, VOLUME_MB => 128, RESERVE_MB => 36, LISTS => 500 };
-use constant { WORKERS => 8, ROUNDS => 3, PIPELINE => 40, FILMS => 3, FILM_MB => 10 };
+use constant { WORKERS => 8, ROUNDS => 3, PIPELINE => 40, FILMS => 2, FILM_MB => 15 };
 
 Kvd::Volume->or_skip;
 seed();
@@ -58,10 +58,10 @@ is_deeply([ grep { !/writes a large value anew/ } keys %errors ], [], 'the pops 
 cmp_ok($least, '>', 10, '... and leave room');
 unlike($node->log, qr/No space left/, '... in which no compaction fails');
 
-my @refusals = grep {/\A-/} map { $r->ask([qw(LMOVE films shown LEFT RIGHT)]) } 1 .. FILMS;
-is_deeply([ grep { !/writes a large value anew/ } @refusals ], [], 'a job of megabytes moves, or is refused');
-cmp_ok(free_mb(), '>', 10, '... which leaves room, too');
-unlike(($r->ask([qw(LPOP films)]))[0], qr/\A-/, '... and it can be popped');
+$volume->leave_free(20 * MB);
+like(($r->ask([qw(LMOVE films shown LEFT RIGHT)]))[0], qr/writes a large value anew/,
+	'a job that would take all the room is not moved');
+unlike(($r->ask([qw(LPOP films)]))[0], qr/\A-/, '... but it can be popped');
 
 $volume->leave_free(14 * MB);
 is($r->call(qw(LMOVE jobs taken LEFT RIGHT)), $job, 'with less than half of the reserve, a large job still moves');
