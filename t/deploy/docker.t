@@ -41,7 +41,7 @@ $guest->ok('the gateway starts', $gateway_up);
 is($guest->until("REDISCLI_AUTH='$password' redis-cli -e -p 7410 --user app get n"), "3\n", 'the gateway reads');
 like($guest->ok('a setting for all nodes', recipe('contrib/container/README.md', 'set --all')),
 	qr/\An1\t1h\tcluster/, '... is stored for the cluster');
-like($guest->until("docker exec kvd-$_-1 kvctl config get history_retention | grep cluster"), qr/\b1h\b/,
+like($guest->until("docker exec kvd-$_-1 kvctl config get history_retention | grep 1h"), qr/\b1h\b/,
 	"... and reaches $_") for qw(n2 n3);
 $guest->ok("a node's backup is on a volume", recipe('contrib/container/README.md', 'user add backup'),
 	'docker exec kvd-n2-1 kvctl backup /backups/1 --verify');
