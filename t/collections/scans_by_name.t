@@ -156,7 +156,7 @@ subtest 'a sorted set of the last release' => sub {
 	my $new_cursor = $r->call(request('ZSCAN', 0))->[0];
 	$node->stop;
 	$start_old->();
-	is_deeply(missing(scan(sub { $r->call(request('ZSCAN', $_[0] || $new_cursor)) }), @left), [],
+	is_deeply(eval { missing(scan(sub { $r->call(request('ZSCAN', $_[0] || $new_cursor)) }), @left) } // $@, [],
 		'while the level is held, the last release reads the set, and begins again at a new cursor');
 	$node->stop;
 
