@@ -182,6 +182,25 @@ subtest 'off only disables a user' => sub {
 	is(access($_), 'WRONGPASS NOAUTH', "$_ stays locked out") for qw(dropped changed suspended);
 };
 
+subtest 'a restored backup knows what kvctl had revoked, and what the lines were' => sub {
+	start_with(map { ($_ => "~a:* $USUAL") } qw(erased replaced reduced edited));
+	kvctl('user', @$_) for [qw(del erased)], [qw(passwd replaced)], [qw(grant reduced a:=r)];
+	my $own = kvctl(qw(user passwd default));
+	kvctl(backup => test_dir() . '/backups');
+	$line{edited} =~ s/>edited-password/>later-password/;
+	restart('admin-password')->stop;
+	rename "$s->{dir}/$_", test_dir() . "/lost-$_" or die $! for qw(kvd-data dump.rdb);
+	my $r = run_command(kvd_bin('kvd'), '-D', "$s->{dir}/kvd-data", '--restore', test_dir() . '/backups');
+	is($r->{code}, 0, 'the restore') or diag($r->{err});
+	$s->start;
+	is(access($_), 'WRONGPASS NOAUTH', "$_ stays locked out after the restore") for qw(erased replaced);
+	is(access(default => 'admin-password'), 'WRONGPASS NOAUTH', '... and so does requirepass');
+	is(access(default => $own), 'OK OK', 'the password from kvctl works');
+	is(access('reduced'), 'OK NOPERM', 'a permission stays revoked');
+	is(access(edited => 'later-password'), 'OK OK', 'an edit since the backup applies');
+	is(access('edited'), 'WRONGPASS NOAUTH', '... and ends the former password');
+};
+
 subtest 'the line of the last administrator goes' => sub {
 	%line = (default => '', map { ($_ => ">$_-password ~* &* +\@all") } qw(first second));
 	$is_off{default} = 1;

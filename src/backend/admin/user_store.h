@@ -90,6 +90,10 @@ UserMode mode_of(const Stored *mode);
 KV_CHECK Status mode_value(const Stored *mode, UserMode to, uint8_t value[USER_MODE_SIZE]);
 KV_CHECK Status mode_do(Client *c, const UserRequest *q, Buf *out);
 
+/* ---- user_note.c */
+/* Appends the note of a name to `out`, or replaces it if the request has changes. An empty text removes it. */
+KV_CHECK Status note_do(Client *c, const UserRequest *q, Buf *out);
+
 /* ---- user_token.c */
 /* Adds writes to the change that delete all tokens of the user `name`. */
 KV_CHECK Status tokens_drop(Change *ch, Slice name);

@@ -17,7 +17,7 @@ decode_user(const Request *r, UserRequest *q)
 	const uint8_t *p = reader_take(&reader, USER_HEAD);
 	uint16_t shard;
 
-	if (p == NULL || p[0] > PROTO_USER_TOKEN_DELETE || p[1] != 0)
+	if (p == NULL || p[0] > PROTO_USER_NOTE || p[1] != 0)
 		return status_fail(ST_BAD_REQUEST,
 						   "USER begins with a known action, a zero byte, a shard and a deadline");
 	shard = get_u16(p + PROTO_USER_SHARD_AT);

@@ -7,8 +7,8 @@
  * starts on a full disk.
  *
  * Users that an operator has added with kvctl must stay. So the launcher keeps a small file, a *marker*, for each user
- * of redis.conf, and removes only marked users. A second marker, the *record*, has the permissions and the passwords
- * that the line had when it was last applied.
+ * of redis.conf, and removes only marked users. The *record* has the permissions and the passwords that the line had
+ * when it was last applied. It is the server's note for the user's name, so that a backup includes it.
  */
 #include "accounts.h"
 
@@ -18,7 +18,6 @@
 /* The marker file of the user "default". It also shows that the launcher has set the login mode. */
 #define MARKER_DEFAULT "requirepass"
 #define MARKER_USER "user."
-#define MARKER_RECORD "permissions."
 /*
  * kvd can require logins only if an administrator exists. If the directives name none, the launcher creates this one,
  * with a random password that it forgets.
@@ -27,17 +26,13 @@
 /* How the line begins that a description or a record has for a disabled user. */
 #define DISABLED "\tdisabled\t"
 #define TIMEOUT_MS 120000
+/* A record is sent in pieces, because a change has at most 64 kB. */
+#define RECORD_PIECE 60000
 
 static const char *
 marker_of(const char *name)
 {
 	return strcmp(name, "default") == 0 ? MARKER_DEFAULT : text_of(MARKER_USER "%s", name);
-}
-
-static const char *
-record_of(const char *name)
-{
-	return text_of(MARKER_RECORD "%s", name);
 }
 
 Status
@@ -65,13 +60,15 @@ ask(kv_client *c, int action, const char *name, const char **shown)
 /* ---- users */
 
 static Status
-look_up(const char *store, kv_client *c, const char *name, Stored *s)
+look_up(kv_client *c, const char *name, Stored *s)
 {
 	Status st = ask(c, KV_USER_SHOW, name, &s->shown);
 
 	s->name = name;
 	KV_TRY(st == ST_NOT_FOUND ? ST_OK : st);
-	return marker_read(store, record_of(name), &s->recorded);
+	KV_TRY(ask(c, KV_USER_NOTE, name, &s->recorded));
+	s->recorded += strlen("\n");
+	return ST_OK;
 }
 
 /* Sends what was edited in the line. */
@@ -99,19 +96,27 @@ send_user(kv_client *c, const Stored *s, const AclUser *u, Passwords *p)
 	return st;
 }
 
-/* A full disk must not prevent the start. Without the record, the next start only applies the whole line again. */
+/* Replaces the record, or removes it if `text` is empty. A server at the feature level of 0.7 cannot have one. */
 static Status
-write_record(const char *store, const char *name, const char *text)
+write_record(kv_client *c, const char *name, const char *text)
 {
-	if (marker_write(store, record_of(name), text) == ST_OK)
-		return ST_OK;
-	log_line("the next start undoes what kvctl changes in the user %s: %s", name, status_detail());
-	return marker_remove(store, record_of(name));
+	size_t n = strlen(text) / RECORD_PIECE + 1;
+	Slice *pieces = room_of(n * sizeof *pieces);
+	Status st;
+
+	for (size_t i = 0; i < n; i++)
+		pieces[i] = slice_str(text_of("note=%.*s", RECORD_PIECE, text + i * RECORD_PIECE));
+	st = user_request(c, KV_USER_NOTE, name, pieces, n, nullptr);
+	if (st != ST_BAD_REQUEST)
+		return st;
+	log_line("the next start undoes what kvctl changes in the user %s, because %s", name, status_detail());
+	return ST_OK;
 }
 
 static Status
-record_line(const char *store, const char *name, const AclUser *u, const Passwords *p)
+record_line(kv_client *c, const char *name, const char *before, const AclUser *u, const Passwords *p)
 {
+	const char *now;
 	Buf text = { 0 };
 	Status st = buf_printf(&text, "%s\n", name);
 
@@ -119,10 +124,9 @@ record_line(const char *store, const char *name, const AclUser *u, const Passwor
 		st = passwords_describe(p, &text);
 	if (st == ST_OK)
 		st = acl_describe_rights(u, &text);
-	if (st == ST_OK)
-		st = write_record(store, name, text_of("%.*s", (int) text.len, (char *) text.data));
+	now = text_of("%.*s", (int) text.len, (char *) text.data);
 	buf_free(&text);
-	return st;
+	return st != ST_OK || strcmp(now, before) == 0 ? st : write_record(c, name, now);
 }
 
 static Status
@@ -149,7 +153,7 @@ store_user(const char *store, kv_client *c, const Account *a, PasswordOrigin ori
 	Stored s;
 	Status st;
 
-	KV_TRY(look_up(store, c, a->name, &s));
+	KV_TRY(look_up(c, a->name, &s));
 	KV_TRY(passwords_review(c, &s, &u, origin, &p));
 	if (s.shown[0] == '\0' && !p.writes) {
 		log_line(
@@ -169,23 +173,23 @@ store_user(const char *store, kv_client *c, const Account *a, PasswordOrigin ori
 		st = send_user(c, &s, &u, &p);
 	if (st != ST_OK)
 		return status_prefix(st, "the user %s", a->name);
-	KV_TRY(record_line(store, a->name, &u, &p));
+	KV_TRY(record_line(c, a->name, s.recorded, &u, &p));
 	return explain_kept_permissions(c, a->name, &u);
 }
 
 /* Disables the user of a line that is off, and changes nothing else. The record lets `on` end that. */
 static Status
-disable_user(const char *store, kv_client *c, const char *name)
+disable_user(kv_client *c, const char *name)
 {
 	const Slice change = slice_str("disabled=yes");
 	Stored s;
 	Status st;
 
-	KV_TRY(look_up(store, c, name, &s));
+	KV_TRY(look_up(c, name, &s));
 	if (s.shown[0] == '\0' || strstr(s.shown, DISABLED) != NULL)
 		return ST_OK;
 	if (s.recorded[0] != '\0' && strstr(s.recorded, DISABLED) == NULL)
-		KV_TRY(write_record(store, name, text_of("%s" DISABLED "yes\n", s.recorded)));
+		KV_TRY(write_record(c, name, text_of("%s" DISABLED "yes\n", s.recorded)));
 	st = user_request(c, KV_USER_CHANGE, name, &change, 1, NULL);
 	return st == ST_OK ? ST_OK : status_prefix(st, "the user %s", name);
 }
@@ -214,17 +218,17 @@ store_keeper(const char *store, kv_client *c)
 		return ST_OK;
 	KV_TRY(proc_random(secret, sizeof secret));
 	acl_make_admin(keeper, KEEPER, hex_of(secret, sizeof secret));
-	KV_TRY(marker_remove(store, record_of(KEEPER)));
+	KV_TRY(write_record(c, KEEPER, ""));
 	return store_user(store, c, keeper, PASSWORD_OF_LINE);
 }
 
 /* The record goes first, so that a line that comes back counts as new. */
 static Status
-delete_user(const char *store, kv_client *c, const char *name)
+delete_user(kv_client *c, const char *name)
 {
 	Status st;
 
-	KV_TRY(marker_remove(store, record_of(name)));
+	KV_TRY(write_record(c, name, ""));
 	st = ask(c, KV_USER_SHOW, name, NULL);
 	if (st == ST_OK)
 		st = ask(c, KV_USER_DELETE, name, NULL);
@@ -233,17 +237,17 @@ delete_user(const char *store, kv_client *c, const char *name)
 
 /* CONFIG SET has removed the password. The next start brings back that of the line, unless it was revoked. */
 static Status
-delete_default_until_restart(const char *store, kv_client *c)
+delete_default_until_restart(kv_client *c)
 {
 	const AclUser nobody = { .is_on = true };
 	Passwords p;
 	Stored s;
 
-	KV_TRY(look_up(store, c, "default", &s));
+	KV_TRY(look_up(c, "default", &s));
 	KV_TRY(passwords_review(c, &s, &nobody, PASSWORD_SET, &p));
 	passwords_keep_revoked(&p);
-	KV_TRY(delete_user(store, c, s.name));
-	return p.n > 0 ? record_line(store, s.name, &nobody, &p) : ST_OK;
+	KV_TRY(delete_user(c, s.name));
+	return p.n > 0 ? record_line(c, s.name, "", &nobody, &p) : ST_OK;
 }
 
 static Status
@@ -308,7 +312,7 @@ update_mode(const char *store, kv_client *c, const Accounts *all, AccountsScope 
 	KV_TRY(set_mode(c, !all->is_open ? "required" : stays_protected ? "local" : "open"));
 	if (is_wanted(all, "default"))
 		return ST_OK;
-	KV_TRY(scope == ACCOUNTS_ALL ? delete_user(store, c, "default") : delete_default_until_restart(store, c));
+	KV_TRY(scope == ACCOUNTS_ALL ? delete_user(c, "default") : delete_default_until_restart(c));
 	return all->is_open && !stays_protected ? marker_remove(store, MARKER_DEFAULT) : ST_OK;
 }
 
@@ -374,7 +378,7 @@ store_users(const char *store, kv_client *c, const Accounts *all, AccountsScope 
 		if (!is_in_scope(a, scope))
 			continue;
 		if (!a->user.is_on && !admins)
-			KV_TRY(disable_user(store, c, a->name));
+			KV_TRY(disable_user(c, a->name));
 		else if (a->user.passwords > 0 && acl_is_admin(&a->user) == admins)
 			KV_TRY(store_user(store, c, a, scope == ACCOUNTS_DEFAULT ? PASSWORD_SET : PASSWORD_OF_LINE));
 	}
@@ -400,7 +404,7 @@ accounts_apply(const char *store, kv_client *c, AccountsScope scope)
 	for (; marked != NULL; marked = marked->next) {
 		if (is_wanted(&all, marked->name) || (strcmp(marked->name, KEEPER) == 0 && has_keeper))
 			continue;
-		KV_TRY(delete_user(store, c, marked->name));
+		KV_TRY(delete_user(c, marked->name));
 		KV_TRY(marker_remove(store, marker_of(marked->name)));
 	}
 	return ST_OK;

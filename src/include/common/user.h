@@ -27,6 +27,8 @@
  *                       1 7     0
  *                       8 8     valid until, ms since 1970; 0: always
  *                      16 .     the user's name
+ *   "\0n" NAME          0 1     format 1
+ *                       1 .     the text of a note (backend/admin/user_note.c)
  */
 #ifndef COMMON_USER_H
 #define COMMON_USER_H
@@ -34,7 +36,7 @@
 #include "common/coding.h"
 #include "common/scram.h"
 
-enum { USER_TAG = 'u', USER_TAG_MODE = 'a', USER_TAG_TOKEN = 't' };
+enum { USER_TAG = 'u', USER_TAG_MODE = 'a', USER_TAG_TOKEN = 't', USER_TAG_NOTE = 'n' };
 #define USER_KEY_MAX (2 + SCRAM_USER_MAX)
 #define USER_MODE_KEY "\0a"
 #define USER_MODE_KEY_SIZE 2

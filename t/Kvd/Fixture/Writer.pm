@@ -332,7 +332,7 @@ sub administer_level_9
 	return $self;
 }
 
-# The launcher has lines for the users app and former. Only its markers keep the second one deleted.
+# The launcher has lines for the users app and former. Only its record keeps the second one deleted.
 sub revoke_line
 {
 	my ($self) = @_;
