@@ -69,7 +69,7 @@ welcome_link(Connection *n)
 
 	if (!child_stop && !child_retire && pool_give_link(n->source.fd))
 		return ST_CLOSED;
-	n->is_link = true;
+	n->is_link = n->member.is_urgent = true;
 	atomic_fetch_add(&my_pool->open_links, 1);
 	if (net_receive_some(conn->fd, greeting, sizeof greeting) != (int) sizeof greeting ||
 		!conn_send_now(conn, LINK_WELCOME, strlen(LINK_WELCOME)))

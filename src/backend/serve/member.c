@@ -46,6 +46,8 @@ static struct {
 	uint64_t batches_of_last, batches_of_writes;
 	/* True if a member has begun to wait for the log in this members_run(). */
 	bool have_written;
+	/* True if a member that is not urgent has just run for longer than a whole iteration should. */
+	bool have_overrun;
 	/* The generation of the gate at the last check. */
 	uint32_t generation;
 } members = { .all = { &members.all, &members.all },
@@ -278,6 +280,28 @@ wake_conflicting(void)
 	}
 }
 
+/*
+ * Moves the urgent members to the front of the ready ones. Behind a queue of long requests, a link would seem silent,
+ * and the other node would send those requests again and again.
+ */
+static void
+put_urgent_first(void)
+{
+	ListNode *front = members.ready.next;
+
+	for (ListNode *at = front, *next; at != &members.ready; at = next) {
+		next = at->next;
+		if (!OWNER_OF(at, PoolMember, waits)->is_urgent)
+			continue;
+		if (at == front) {
+			front = next;
+		} else {
+			list_node_remove(at);
+			list_node_append(front, at);
+		}
+	}
+}
+
 void
 members_tend_log(void)
 {
@@ -375,11 +399,15 @@ members_run(void)
 
 	if (!list_node_is_alone(&members.on_conflict) && conflict_queue_enter())
 		wake_conflicting();
+	if (members.have_overrun)
+		put_urgent_first();
+	members.have_overrun = false;
 	last = members.ready.previous;
 	more = members_are_ready();
 	members.have_written = false;
 	while (more && loop_now_ns < until_ns) {
 		PoolMember *m = OWNER_OF(members.ready.next, PoolMember, waits);
+		uint64_t overrun_ns = m->is_urgent ? WAIT_FOREVER : loop_now_ns + ITERATION_NS;
 
 		child_end_if_quit();
 		more = &m->waits != last;
@@ -388,6 +416,7 @@ members_run(void)
 		client_switch(m->client);
 		m->kind->run(m);
 		loop_now_ns = clock_mono_ns();
+		members.have_overrun = loop_now_ns >= overrun_ns;
 	}
 	client_switch(&no_client);
 	/* If members wait for the conflict queue, this process keeps its position there, even if it is the head by now. */

@@ -29,6 +29,8 @@ struct PoolMember {
 	ListNode waits;
 	/* True if the member is in the list of ready ones. */
 	bool ready;
+	/* True if it runs before the others after a long request. A link has to give signs of life (rule O9). */
+	bool is_urgent;
 	/* The time by which the member has to run, or 0 if it has no timer. */
 	uint64_t due_ns;
 	/* The member's index in the heap of timers. */
