@@ -48,7 +48,7 @@ shutdown $writer{late}->socket, 1;
 like($stats->put('z:deadline', 1, deadline => 300)->{text}, qr/nothing was done/, 'a write ends at its deadline');
 $c->call(qw(CLIENT KILL ID), $id{$_}) for qw(set push);
 poll_until(sub { $c->call(qw(CLIENT LIST)) !~ /\bid=(?:$id{set}|$id{push}) / }, 60, 'the killed clients to end');
-unlike(join('', map { readline($writer{$_}->socket) // '' } qw(set push)), qr/\+OK|:1/,
+unlike(join('', map { readline($writer{$_}->socket) // '' } qw(set push)), qr/\+OK|:1|unknown/,
 	'the killed writers end before the lock does');
 is($c->call(qw(SCRIPT KILL)), 'OK', 'the script is killed');
 $owner->answer;
