@@ -26,7 +26,7 @@ use Kvd::Test;
 our @RELEASES = (
 	[qw(0.1-early 333f0fa 1)], [qw(0.1 9151a58 2)], [qw(0.2 895a344e 3)], [qw(0.3-early 76ca88f4 4)],
 	[qw(0.3 2575051d 5)], [qw(0.4 851ecb87 6)], [qw(0.5 07a22b97 7)], [qw(0.6 bf14371c 8)], [qw(0.7 630ec3dd0 8)],
-	[qw(0.8 75b322b16 9)]);
+	[qw(0.8 749021a1a 9)]);
 
 # All releases `from` one on follow a recipe, or `only` those of a list. Its name has no hyphen.
 our %RECIPES = (
