@@ -9,6 +9,7 @@ use FindBin;
 use lib "$FindBin::Bin/..";
 use Digest::SHA qw(sha256_hex);
 use Kvd::Launcher;
+use Kvd::Release;
 use Kvd::Test;
 
 my $conf = test_dir() . '/redis.conf';
@@ -183,17 +184,18 @@ subtest 'off only disables a user' => sub {
 };
 
 subtest 'a restored backup knows what kvctl had revoked, and what the lines were' => sub {
-	start_with(map { ($_ => "~a:* $USUAL") } qw(erased replaced reduced edited));
+	start_with(map { ($_ => "~a:* $USUAL") } qw(erased replaced reduced edited removed));
 	kvctl('user', @$_) for [qw(del erased)], [qw(passwd replaced)], [qw(grant reduced a:=r)];
 	my $own = kvctl(qw(user passwd default));
 	kvctl(backup => test_dir() . '/backups');
+	delete $line{removed};
 	$line{edited} =~ s/>edited-password/>later-password/;
 	restart('admin-password')->stop;
 	rename "$s->{dir}/$_", test_dir() . "/lost-$_" or die $! for qw(kvd-data dump.rdb);
 	my $r = run_command(kvd_bin('kvd'), '-D', "$s->{dir}/kvd-data", '--restore', test_dir() . '/backups');
 	is($r->{code}, 0, 'the restore') or diag($r->{err});
 	$s->start;
-	is(access($_), 'WRONGPASS NOAUTH', "$_ stays locked out after the restore") for qw(erased replaced);
+	is(access($_), 'WRONGPASS NOAUTH', "$_ stays locked out after the restore") for qw(erased replaced removed);
 	is(access(default => 'admin-password'), 'WRONGPASS NOAUTH', '... and so does requirepass');
 	is(access(default => $own), 'OK OK', 'the password from kvctl works');
 	is(access('reduced'), 'OK NOPERM', 'a permission stays revoked');
@@ -212,4 +214,41 @@ subtest 'the line of the last administrator goes' => sub {
 	is(access($_), 'WRONGPASS NOAUTH', "$_ is gone") for qw(first second);
 };
 $s->stop;
+%is_off = ();
+
+subtest 'a dump does not replace a server without keys that has a revocation' => sub {
+	%line = map { ($_ => ">$_-password ~a:* $USUAL") } 'app';
+	write_conf('admin-password');
+	my $source = Kvd::Launcher->new($LAUNCHER)->start;
+	$source->ask([qw(SET k v)], ['SAVE']);
+	$source->stop;
+	for my $words ([qw(passwd app)], [qw(grant app a:=r)], [qw(set app --disable)], ['list']) {
+		$s = Kvd::Launcher->new($LAUNCHER, conf => $conf)->start;
+		kvctl(user => @$words);
+		$s->stop;
+		spew("$s->{dir}/dump.rdb", slurp("$source->{dir}/dump.rdb"));
+		my $is_refused = !eval { $s->start->stop; 1 } && $s->log =~ /move kvd-data away/;
+		is($is_refused ? 'refused' : 'imported', $words->[0] eq 'list' ? 'imported' : 'refused', "after user @$words");
+	}
+};
+
+subtest 'revocations last while the feature level is held, and when it rises' => sub {
+	my ($old, $why) = release_programs(Kvd::Release::LAST);
+	plan skip_all => $why if !defined $old;
+	%line = ();
+	write_conf('admin-password');
+	$s = Kvd::Launcher->new("$old/kvd-redis-server", conf => $conf)->start;
+	$s->stop;
+	$s->shell('touch kvd-data/kvd.hold')->{program} = $LAUNCHER;
+	%line = map { ($_ => ">$_-password ~a:* &a:* $USUAL") } qw(early late);
+	write_conf('admin-password');
+	$s->start;
+	kvctl(qw(user passwd early));
+	restart('admin-password');
+	kvctl(@$_) for [qw(cluster upgrade)], [qw(user passwd late)];
+	restart('admin-password') for 1, 2;
+	is(access($_), 'WRONGPASS NOAUTH', "the $_ revocation") for qw(early late);
+	is_deeply([ glob "$s->{dir}/kvd-data/redis-server.permissions.*" ], [], 'the records have moved into the data');
+	$s->stop;
+};
 done_testing;

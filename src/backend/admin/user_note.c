@@ -62,13 +62,22 @@ write_note(Client *c, const UserRequest *q, const Stored *note, Slice value)
 	return change_end(&ch);
 }
 
+static Status
+add_name(void *out, Slice key, Slice, uint64_t)
+{
+	return buf_printf(out, "%.*s\n", (int) key.len - 2, (const char *) key.data + 2);
+}
+
 Status
 note_do(Client *c, const UserRequest *q, Buf *out)
 {
 	Stored note = {};
 	Buf value = {};
-	Status st = read_note(q->name, &note);
+	Status st;
 
+	if (q->name.len == 0)
+		return stored_each(USER_TAG_NOTE, add_name, out);
+	st = read_note(q->name, &note);
 	if (st == ST_OK && q->changes.len == 0 && note.version != 0)
 		st = buf_append(out, note.value.data + 1, note.value.len - 1);
 	else if (st == ST_OK && q->changes.len > 0 && (st = join_pieces(q->changes, &value)) == ST_OK)

@@ -91,7 +91,10 @@ KV_CHECK Status mode_value(const Stored *mode, UserMode to, uint8_t value[USER_M
 KV_CHECK Status mode_do(Client *c, const UserRequest *q, Buf *out);
 
 /* ---- user_note.c */
-/* Appends the note of a name to `out`, or replaces it if the request has changes. An empty text removes it. */
+/*
+ * Appends the note of a name to `out`, or replaces it if the request has changes. An empty text removes it. Without a
+ * name, lists the names that have notes.
+ */
 KV_CHECK Status note_do(Client *c, const UserRequest *q, Buf *out);
 
 /* ---- user_token.c */

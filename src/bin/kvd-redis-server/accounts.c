@@ -7,8 +7,8 @@
  * starts on a full disk.
  *
  * Users that an operator has added with kvctl must stay. So the launcher keeps a small file, a *marker*, for each user
- * of redis.conf, and removes only marked users. The *record* has the permissions and the passwords that the line had
- * when it was last applied. It is the server's note for the user's name, so that a backup includes it.
+ * of redis.conf, and removes only marked users. The *record* (records.c) has the permissions and the passwords that
+ * the line had when it was last applied.
  */
 #include "accounts.h"
 
@@ -26,8 +26,6 @@
 /* How the line begins that a description or a record has for a disabled user. */
 #define DISABLED "\tdisabled\t"
 #define TIMEOUT_MS 120000
-/* A record is sent in pieces, because a change has at most 64 kB. */
-#define RECORD_PIECE 60000
 
 static const char *
 marker_of(const char *name)
@@ -60,15 +58,13 @@ ask(kv_client *c, int action, const char *name, const char **shown)
 /* ---- users */
 
 static Status
-look_up(kv_client *c, const char *name, Stored *s)
+look_up(const char *store, kv_client *c, const char *name, Stored *s)
 {
 	Status st = ask(c, KV_USER_SHOW, name, &s->shown);
 
 	s->name = name;
 	KV_TRY(st == ST_NOT_FOUND ? ST_OK : st);
-	KV_TRY(ask(c, KV_USER_NOTE, name, &s->recorded));
-	s->recorded += strlen("\n");
-	return ST_OK;
+	return record_read(store, c, name, &s->recorded);
 }
 
 /* Sends what was edited in the line. */
@@ -96,27 +92,9 @@ send_user(kv_client *c, const Stored *s, const AclUser *u, Passwords *p)
 	return st;
 }
 
-/* Replaces the record, or removes it if `text` is empty. A server at the feature level of 0.7 cannot have one. */
 static Status
-write_record(kv_client *c, const char *name, const char *text)
+record_line(const char *store, kv_client *c, const char *name, const AclUser *u, const Passwords *p)
 {
-	size_t n = strlen(text) / RECORD_PIECE + 1;
-	Slice *pieces = room_of(n * sizeof *pieces);
-	Status st;
-
-	for (size_t i = 0; i < n; i++)
-		pieces[i] = slice_str(text_of("note=%.*s", RECORD_PIECE, text + i * RECORD_PIECE));
-	st = user_request(c, KV_USER_NOTE, name, pieces, n, nullptr);
-	if (st != ST_BAD_REQUEST)
-		return st;
-	log_line("the next start undoes what kvctl changes in the user %s, because %s", name, status_detail());
-	return ST_OK;
-}
-
-static Status
-record_line(kv_client *c, const char *name, const char *before, const AclUser *u, const Passwords *p)
-{
-	const char *now;
 	Buf text = { 0 };
 	Status st = buf_printf(&text, "%s\n", name);
 
@@ -124,9 +102,10 @@ record_line(kv_client *c, const char *name, const char *before, const AclUser *u
 		st = passwords_describe(p, &text);
 	if (st == ST_OK)
 		st = acl_describe_rights(u, &text);
-	now = text_of("%.*s", (int) text.len, (char *) text.data);
+	if (st == ST_OK)
+		st = record_write(store, c, name, text_of("%.*s", (int) text.len, (char *) text.data));
 	buf_free(&text);
-	return st != ST_OK || strcmp(now, before) == 0 ? st : write_record(c, name, now);
+	return st;
 }
 
 static Status
@@ -153,7 +132,7 @@ store_user(const char *store, kv_client *c, const Account *a, PasswordOrigin ori
 	Stored s;
 	Status st;
 
-	KV_TRY(look_up(c, a->name, &s));
+	KV_TRY(look_up(store, c, a->name, &s));
 	KV_TRY(passwords_review(c, &s, &u, origin, &p));
 	if (s.shown[0] == '\0' && !p.writes) {
 		log_line(
@@ -173,23 +152,23 @@ store_user(const char *store, kv_client *c, const Account *a, PasswordOrigin ori
 		st = send_user(c, &s, &u, &p);
 	if (st != ST_OK)
 		return status_prefix(st, "the user %s", a->name);
-	KV_TRY(record_line(c, a->name, s.recorded, &u, &p));
+	KV_TRY(record_line(store, c, a->name, &u, &p));
 	return explain_kept_permissions(c, a->name, &u);
 }
 
 /* Disables the user of a line that is off, and changes nothing else. The record lets `on` end that. */
 static Status
-disable_user(kv_client *c, const char *name)
+disable_user(const char *store, kv_client *c, const char *name)
 {
 	const Slice change = slice_str("disabled=yes");
 	Stored s;
 	Status st;
 
-	KV_TRY(look_up(c, name, &s));
+	KV_TRY(look_up(store, c, name, &s));
 	if (s.shown[0] == '\0' || strstr(s.shown, DISABLED) != NULL)
 		return ST_OK;
 	if (s.recorded[0] != '\0' && strstr(s.recorded, DISABLED) == NULL)
-		KV_TRY(write_record(c, name, text_of("%s" DISABLED "yes\n", s.recorded)));
+		KV_TRY(record_write(store, c, name, text_of("%s" DISABLED "yes\n", s.recorded)));
 	st = user_request(c, KV_USER_CHANGE, name, &change, 1, NULL);
 	return st == ST_OK ? ST_OK : status_prefix(st, "the user %s", name);
 }
@@ -218,17 +197,17 @@ store_keeper(const char *store, kv_client *c)
 		return ST_OK;
 	KV_TRY(proc_random(secret, sizeof secret));
 	acl_make_admin(keeper, KEEPER, hex_of(secret, sizeof secret));
-	KV_TRY(write_record(c, KEEPER, ""));
+	KV_TRY(record_write(store, c, KEEPER, ""));
 	return store_user(store, c, keeper, PASSWORD_OF_LINE);
 }
 
 /* The record goes first, so that a line that comes back counts as new. */
 static Status
-delete_user(kv_client *c, const char *name)
+delete_user(const char *store, kv_client *c, const char *name)
 {
 	Status st;
 
-	KV_TRY(write_record(c, name, ""));
+	KV_TRY(record_write(store, c, name, ""));
 	st = ask(c, KV_USER_SHOW, name, NULL);
 	if (st == ST_OK)
 		st = ask(c, KV_USER_DELETE, name, NULL);
@@ -237,17 +216,17 @@ delete_user(kv_client *c, const char *name)
 
 /* CONFIG SET has removed the password. The next start brings back that of the line, unless it was revoked. */
 static Status
-delete_default_until_restart(kv_client *c)
+delete_default_until_restart(const char *store, kv_client *c)
 {
 	const AclUser nobody = { .is_on = true };
 	Passwords p;
 	Stored s;
 
-	KV_TRY(look_up(c, "default", &s));
+	KV_TRY(look_up(store, c, "default", &s));
 	KV_TRY(passwords_review(c, &s, &nobody, PASSWORD_SET, &p));
 	passwords_keep_revoked(&p);
-	KV_TRY(delete_user(c, s.name));
-	return p.n > 0 ? record_line(c, s.name, "", &nobody, &p) : ST_OK;
+	KV_TRY(delete_user(store, c, s.name));
+	return p.n > 0 ? record_line(store, c, s.name, &nobody, &p) : ST_OK;
 }
 
 static Status
@@ -312,7 +291,7 @@ update_mode(const char *store, kv_client *c, const Accounts *all, AccountsScope 
 	KV_TRY(set_mode(c, !all->is_open ? "required" : stays_protected ? "local" : "open"));
 	if (is_wanted(all, "default"))
 		return ST_OK;
-	KV_TRY(scope == ACCOUNTS_ALL ? delete_user(c, "default") : delete_default_until_restart(c));
+	KV_TRY(scope == ACCOUNTS_ALL ? delete_user(store, c, "default") : delete_default_until_restart(store, c));
 	return all->is_open && !stays_protected ? marker_remove(store, MARKER_DEFAULT) : ST_OK;
 }
 
@@ -337,13 +316,39 @@ collect_marked(void *first, const char *file)
 	return ST_OK;
 }
 
+static bool
+has_directives(void)
+{
+	return options.users != NULL || options.acl_file.text[0] != '\0' || options.password.text[0] != '\0';
+}
+
+/*
+ * A restored backup has records but no markers, so each user with a record is marked. Without any directive about users,
+ * the operator has probably left redis.conf behind, and the backup keeps its users and its need to log in.
+ */
+static Status
+mark_restored_users(const char *store, kv_client *c)
+{
+	const char *names;
+
+	if (!has_directives())
+		return ST_OK;
+	KV_TRY(records_list(c, &names));
+	for (const char *end; (end = strchr(names, '\n')) != nullptr; names = end + 1) {
+		const char *marker = marker_of(text_of("%.*s", (int) (end - names), names));
+
+		if (!marker_exists(store, marker))
+			KV_TRY(marker_write(store, marker, ""));
+	}
+	return ST_OK;
+}
+
 bool
 accounts_need_applying(const char *store)
 {
 	const Marked *marked = NULL;
 
-	return options.users != NULL || options.acl_file.text[0] != '\0' || options.password.text[0] != '\0' ||
-		   marker_exists(store, MARKER_DEFAULT) ||
+	return has_directives() || marker_exists(store, MARKER_DEFAULT) ||
 		   (fs_list(store, collect_marked, (void *) &marked) == ST_OK && marked != NULL);
 }
 
@@ -365,6 +370,41 @@ accounts_list_others(const char *store, kv_client *c, const char **names)
 	return ST_OK;
 }
 
+/* The stored user differs from its line in more than the line's edits if the whole line takes other changes. */
+static Status
+find_revocation(const char *store, kv_client *c, const Account *a, bool *out)
+{
+	AclChanges edits = {}, whole = {};
+	Passwords p;
+	Stored s;
+	Status st;
+
+	KV_TRY(look_up(store, c, a->name, &s));
+	if (s.recorded[0] == '\0')
+		return ST_OK;
+	KV_TRY(passwords_review(c, &s, &a->user, PASSWORD_OF_LINE, &p));
+	st = acl_change_edited_rights(&a->user, slice_str(s.recorded), slice_str(s.shown), &edits);
+	if (st == ST_OK)
+		st = acl_change_rights(&a->user, slice_str(s.shown), &whole);
+	*out = p.has_revoked || ARRAY_COUNT(edits.texts) != ARRAY_COUNT(whole.texts);
+	acl_changes_free(&edits);
+	acl_changes_free(&whole);
+	return st;
+}
+
+Status
+accounts_find_revocation(const char *store, kv_client *c, bool *out)
+{
+	Accounts all;
+
+	*out = false;
+	KV_TRY(acl_accounts(&all));
+	for (const Account *a = all.account; a < all.account + all.n && !*out; a++)
+		if (a->user.passwords > 0)
+			KV_TRY(find_revocation(store, c, a, out));
+	return ST_OK;
+}
+
 static bool
 is_in_scope(const Account *a, AccountsScope scope)
 {
@@ -378,7 +418,7 @@ store_users(const char *store, kv_client *c, const Accounts *all, AccountsScope 
 		if (!is_in_scope(a, scope))
 			continue;
 		if (!a->user.is_on && !admins)
-			KV_TRY(disable_user(c, a->name));
+			KV_TRY(disable_user(store, c, a->name));
 		else if (a->user.passwords > 0 && acl_is_admin(&a->user) == admins)
 			KV_TRY(store_user(store, c, a, scope == ACCOUNTS_DEFAULT ? PASSWORD_SET : PASSWORD_OF_LINE));
 	}
@@ -394,6 +434,7 @@ accounts_apply(const char *store, kv_client *c, AccountsScope scope)
 	Accounts all;
 
 	KV_TRY(acl_accounts(&all));
+	KV_TRY(scope == ACCOUNTS_ALL ? mark_restored_users(store, c) : ST_OK);
 	KV_TRY(store_users(store, c, &all, scope, true));
 	KV_TRY(needs_keeper(c, &all, &has_keeper));
 	if (has_keeper)
@@ -404,7 +445,7 @@ accounts_apply(const char *store, kv_client *c, AccountsScope scope)
 	for (; marked != NULL; marked = marked->next) {
 		if (is_wanted(&all, marked->name) || (strcmp(marked->name, KEEPER) == 0 && has_keeper))
 			continue;
-		KV_TRY(delete_user(c, marked->name));
+		KV_TRY(delete_user(store, c, marked->name));
 		KV_TRY(marker_remove(store, marker_of(marked->name)));
 	}
 	return ST_OK;

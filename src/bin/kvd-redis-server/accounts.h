@@ -1,5 +1,5 @@
 /*
- * accounts.h - what accounts.c and passwords.c share. The launcher's other files use launcher.h.
+ * accounts.h - what accounts.c, passwords.c and records.c share. The launcher's other files use launcher.h.
  */
 #ifndef LAUNCHER_ACCOUNTS_H
 #define LAUNCHER_ACCOUNTS_H
@@ -52,6 +52,13 @@ typedef struct Passwords {
 /* Sends a USER request with n changes. Unless `shown` is NULL, *shown gets a newline followed by the answer. */
 KV_CHECK Status user_request(kv_client *c, int action, const char *name, const Slice *change, size_t n,
 							 const char **shown);
+
+/* Sets *text to the record of this user's line, or to "". */
+KV_CHECK Status record_read(const char *store, kv_client *c, const char *name, const char **text);
+/* Replaces the record, or removes it if `text` is empty. An unchanged one is not written. */
+KV_CHECK Status record_write(const char *store, kv_client *c, const char *name, const char *text);
+/* Sets *names to the users whose records the server has, each followed by a newline. */
+KV_CHECK Status records_list(kv_client *c, const char **names);
 
 /* Compares the passwords of the line `u` with the stored and the recorded ones. CONFIG SET ends a revocation. */
 KV_CHECK Status passwords_review(kv_client *c, const Stored *s, const AclUser *u, PasswordOrigin origin,

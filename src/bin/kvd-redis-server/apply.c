@@ -280,7 +280,7 @@ Status
 apply_ask_if_empty(const char *store, bool *is_empty)
 {
 	const char *users = "";
-	bool has_data = true;
+	bool has_data = true, has_revocation = false;
 	kv_client *c = NULL;
 	Status st = apply_connect(store, &c);
 
@@ -288,8 +288,10 @@ apply_ask_if_empty(const char *store, bool *is_empty)
 		st = accounts_list_others(store, c, &users);
 	if (st == ST_OK)
 		st = find_data(c, &has_data);
+	if (st == ST_OK && !has_data)
+		st = accounts_find_revocation(store, c, &has_revocation);
 	kv_close(c);
-	*is_empty = !has_data && users[0] == '\0';
+	*is_empty = !has_data && !has_revocation && users[0] == '\0';
 	return st == ST_OK ? st : status_prefix(st, "cannot find out whether %s has keys", store);
 }
 
