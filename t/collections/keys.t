@@ -107,6 +107,11 @@ subtest 'commands on any key' => sub {
 	is($r->call(qw(OBJECT ENCODING list:large)), 'listpack', 'OBJECT ENCODING');
 	fill($r, 'hash', 'big', 2000);
 	cmp_ok($r->call(qw(MEMORY USAGE big)), '>', 40_000, 'MEMORY USAGE has the parts');
+	$r->call(RPUSH => headed => 'x' x 1_000_000, ('0123456789') x 10_000);
+	cmp_ok($r->call(qw(MEMORY USAGE headed)), '<', 2_000_000, '... and one large element stands only for itself');
+	$r->call(RPUSH => paired => map { ("id$_", 'x' x 2000) } 1 .. 800);
+	cmp_ok(abs($r->call(qw(MEMORY USAGE paired)) - 1_600_000), '<', 500_000, '... and a pattern does not mislead it');
+	$r->call(qw(DEL headed paired));
 	cmp_ok($c->estimate(start => 'big', end => 'bih')->{bytes}, '>', 40_000, '... and so has ESTIMATE');
 	cmp_ok($c->estimate(start => 'big', end => 'bih')->{keys}, '<', 100, '... for which they are no keys');
 
