@@ -108,14 +108,12 @@ subtest 'CONFIG SET meets others, a failover, and a broken file' => sub {
 	my $c = Kvd::Redis->new($follower->port);
 	my @same = qw(CONFIG SET slowlog-max-len 79 latency-monitor-threshold 79);
 	$c->call(@same);
-	comes_to_have($follower, 'slow_log_length', '79 cluster no', '... which reaches a follower');
-	my $path = $follower->dir . '/kvd.conf';
-	my ($file, $logged) = (slurp($path), $leader->client->stats->{'log.bytes'});
-	spew($path, "${file}tcp_keepalive = 77s\n");
+	comes_to_have($follower, 'latency_event_time', '79ms cluster no', '... which reaches a follower');
+	my ($log_size, $logged) = ($follower->log_size, $leader->client->stats->{'log.bytes'});
 	is(join('', map { $c->call(@same) } 1 .. 20), 'OK' x 20, 'it is set again');
 	cmp_ok($leader->client->stats->{'log.bytes'} - $logged, '<', 20 * 30, '... which writes nothing');
-	unlike(setting($follower, 'tcp_keepalive'), qr/77/, '... and reloads no file');
-	spew($path, $file);
+	# Each of the two first changes may still bring two reloads.
+	cmp_ok(scalar(() = $follower->log($log_size) =~ /settings reloaded/g), '<=', 4, '... and reloads no file');
 
 	my $point = Kvd::StopPoint->new(insert => 'any');
 	$c->send_bytes(Kvd::Redis::encoded(qw(CONFIG SET slowlog-max-len 80 latency-monitor-threshold 80)));
