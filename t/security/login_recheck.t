@@ -154,6 +154,8 @@ my ($own, $other) = map { $home->client(user => 'sam', password => $password) } 
 sub user_request { my ($action, @changes) = @_; return pack 'Cx3V(v/a*)*', $action, 0, 'sam', @changes }
 is($own->call($CMD{USER}, user_request(3, 'password=4096,' . '5a' x 80))->{status}, 'OK', 'a user sets its password');
 is($own->put($key, 'v')->{status}, 'OK', '... that connection stays logged in');
+is($own->call($CMD{USER}, user_request(9, @$_))->{status}, 'DENIED', "... but cannot use its note: @$_")
+	for [], ['note=x'];
 is($other->call($CMD{USER}, user_request(1))->{status}, 'DENIED', '... another one cannot look at the user');
 is($other->call($CMD{USER}, user_request(3, 'password=4096,' . '6b' x 80))->{status}, 'DENIED',
 	'... nor set the password again');
