@@ -51,6 +51,8 @@ sub certificate
 {
 	return $certificate if $certificate;
 	$certificate = "$tmp/tls";
+	# The program openssl can crash with the libraries of another version, which --same-openssl preloads.
+	delete local $ENV{LD_PRELOAD};
 	output_of(qw(openssl req -x509 -newkey ec -pkeyopt ec_paramgen_curve:P-256 -nodes -days 2 -subj /CN=localhost),
 		'-addext', 'subjectAltName=DNS:localhost,IP:127.0.0.1',
 		'-keyout', "$certificate.key", '-out', "$certificate.pem");

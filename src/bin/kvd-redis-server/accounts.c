@@ -323,7 +323,7 @@ has_directives(void)
 }
 
 /*
- * A restored backup has records but no markers, so each user with a record is marked. Without any directive about users,
+ * A restored backup has records but no markers, so each user with a record is marked. If no directive is about users,
  * the operator has probably left redis.conf behind, and the backup keeps its users and its need to log in.
  */
 static Status
