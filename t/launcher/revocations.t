@@ -222,7 +222,8 @@ subtest 'a dump does not replace a server without keys that has a revocation' =>
 	my $source = Kvd::Launcher->new($LAUNCHER)->start;
 	$source->ask([qw(SET k v)], ['SAVE']);
 	$source->stop;
-	for my $words ([qw(passwd app)], [qw(grant app a:=r)], [qw(set app --disable)], ['list']) {
+	for my $words ([qw(passwd app)], [qw(grant app a:=r)], [qw(set app --disable)], [qw(set app --from 10.0.0.0/8)],
+		['list']) {
 		$s = Kvd::Launcher->new($LAUNCHER, conf => $conf)->start;
 		kvctl(user => @$words);
 		$s->stop;
@@ -230,6 +231,18 @@ subtest 'a dump does not replace a server without keys that has a revocation' =>
 		my $is_refused = !eval { $s->start->stop; 1 } && $s->log =~ /move kvd-data away/;
 		is($is_refused ? 'refused' : 'imported', $words->[0] eq 'list' ? 'imported' : 'refused', "after user @$words");
 	}
+};
+
+subtest 'the last administrator loses its line while an operator requires logins' => sub {
+	%line = (boss => '>boss-password ~* &* +@all');
+	write_conf();
+	$s = Kvd::Launcher->new($LAUNCHER, conf => $conf)->start;
+	kvctl(qw(auth required));
+	%line = (app => ">app-password ~a:* $USUAL");
+	restart() for 1, 2;
+	is(access('boss'), 'WRONGPASS NOAUTH', 'it is removed, and logins stay required');
+	is(access('app'), 'OK OK', 'another user is served');
+	$s->stop;
 };
 
 subtest 'revocations last while the feature level is held, and when it rises' => sub {

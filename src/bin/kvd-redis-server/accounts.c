@@ -370,6 +370,18 @@ accounts_list_others(const char *store, kv_client *c, const char **names)
 	return ST_OK;
 }
 
+/* Returns true if the described user has a restriction that no line can give. */
+static bool
+has_own_restriction(const char *shown)
+{
+	static const char *const words[] = { "\tfrom\t", "\ttls\t", "\tuntil\t", "\tconnections\t" };
+
+	for (size_t i = 0; i < sizeof words / sizeof *words; i++)
+		if (strstr(shown, words[i]) != nullptr)
+			return true;
+	return false;
+}
+
 /* The stored user differs from its line in more than the line's edits if the whole line takes other changes. */
 static Status
 find_revocation(const char *store, kv_client *c, const Account *a, bool *out)
@@ -386,7 +398,8 @@ find_revocation(const char *store, kv_client *c, const Account *a, bool *out)
 	st = acl_change_edited_rights(&a->user, slice_str(s.recorded), slice_str(s.shown), &edits);
 	if (st == ST_OK)
 		st = acl_change_rights(&a->user, slice_str(s.shown), &whole);
-	*out = p.has_revoked || ARRAY_COUNT(edits.texts) != ARRAY_COUNT(whole.texts);
+	*out =
+		p.has_revoked || has_own_restriction(s.shown) || ARRAY_COUNT(edits.texts) != ARRAY_COUNT(whole.texts);
 	acl_changes_free(&edits);
 	acl_changes_free(&whole);
 	return st;
@@ -425,6 +438,25 @@ store_users(const char *store, kv_client *c, const Accounts *all, AccountsScope 
 	return ST_OK;
 }
 
+/*
+ * Removes a user whose line has gone. A backup or an operator may require logins although the directives do not, and
+ * the server then refuses to lose its last administrator. So the launcher's own one takes that place.
+ */
+static Status
+remove_marked(const char *store, kv_client *c, const char *name, bool *has_keeper)
+{
+	Status st = delete_user(store, c, name);
+
+	if (st == ST_BAD_REQUEST && strcmp(name, KEEPER) == 0)
+		return ST_OK;
+	if (st == ST_BAD_REQUEST) {
+		KV_TRY(store_keeper(store, c));
+		*has_keeper = true;
+		st = delete_user(store, c, name);
+	}
+	return st == ST_OK ? marker_remove(store, marker_of(name)) : st;
+}
+
 /* Administrators are added first and removed last, because kvd refuses to lose its only administrator. */
 Status
 accounts_apply(const char *store, kv_client *c, AccountsScope scope)
@@ -445,8 +477,7 @@ accounts_apply(const char *store, kv_client *c, AccountsScope scope)
 	for (; marked != NULL; marked = marked->next) {
 		if (is_wanted(&all, marked->name) || (strcmp(marked->name, KEEPER) == 0 && has_keeper))
 			continue;
-		KV_TRY(delete_user(store, c, marked->name));
-		KV_TRY(marker_remove(store, marker_of(marked->name)));
+		KV_TRY(remove_marked(store, c, marked->name, &has_keeper));
 	}
 	return ST_OK;
 }
