@@ -42,6 +42,12 @@ poll_until(sub {
 
 is($node->kvctl(qw(user set app --disable))->{code}, 0, 'the user can be locked out');
 
+# This comes before the pops, because the node may at any time free what those leave behind.
+$volume->leave_free(20 * MB);
+like(substr(($r->ask([qw(LMOVE films shown LEFT RIGHT)]))[0], 0, 100), qr/writes a large value anew/,
+	'a job that would take all the room is not moved');
+$volume->leave_free((RESERVE_MB - 1) * MB);
+
 my @workers = map { Kvd::Redis->new($node->port) } 1 .. WORKERS;
 my ($least, %errors) = (free_mb());
 for (1 .. ROUNDS) {
@@ -59,11 +65,7 @@ cmp_ok($least, '>', 10, '... and leave room');
 unlike($node->log, qr/No space left/, '... in which no compaction fails');
 
 $volume->leave_free(20 * MB);
-# While the command waits, the node may free what the pops have left behind. Then there is room for the move.
-my $moved = substr +($r->ask([qw(LMOVE films shown LEFT RIGHT)]))[0], 0, 100;
-ok($moved =~ /writes a large value anew/ || ($moved =~ /\A\$/ && free_mb() > 10),
-	'a job that would take all the room is not moved') or diag(free_mb() . ' MB are free');
-unlike(($r->ask([qw(LPOP films)]))[0], qr/\A-/, '... but it can be popped');
+unlike(substr(($r->ask([qw(LPOP films)]))[0], 0, 100), qr/\A-/, 'the job that could not be moved can be popped');
 
 $volume->leave_free(14 * MB);
 is($r->call(qw(LMOVE jobs taken LEFT RIGHT)), $job, 'with less than half of the reserve, a large job still moves');
