@@ -223,7 +223,7 @@ subtest 'a dump does not replace a server without keys that has a revocation' =>
 	$source->ask([qw(SET k v)], ['SAVE']);
 	$source->stop;
 	for my $words ([qw(passwd app)], [qw(grant app a:=r)], [qw(set app --disable)], [qw(set app --from 10.0.0.0/8)],
-		['list']) {
+		[qw(set app --confined)], ['list']) {
 		$s = Kvd::Launcher->new($LAUNCHER, conf => $conf)->start;
 		kvctl(user => @$words);
 		$s->stop;

@@ -374,7 +374,8 @@ accounts_list_others(const char *store, kv_client *c, const char **names)
 static bool
 has_own_restriction(const char *shown)
 {
-	static const char *const words[] = { "\tfrom\t", "\ttls\t", "\tuntil\t", "\tconnections\t" };
+	static const char *const words[] = { "\tfrom\t", "\ttls\t", "\tuntil\t", "\tconnections\t",
+										 "\tconfined\t" };
 
 	for (size_t i = 0; i < sizeof words / sizeof *words; i++)
 		if (strstr(shown, words[i]) != nullptr)
